@@ -169,6 +169,8 @@ pub struct Aggregator<C> {
     /// The pending request for the full registry.
     wanted: Option<Retry>,
     absent: Absences,
+    /// The clients whose new bundles the servers have barred since the last batch. An older registration is expired.
+    barred: BTreeSet<PeerId>,
     absentees: Absentees,
     allow_list: AllowList,
     batch: Option<Batch>,
@@ -291,6 +293,7 @@ impl<C: Checks> Aggregator<C> {
             replicas: Replicas::default(),
             wanted: None,
             absent: Absences::default(),
+            barred: BTreeSet::new(),
             absentees: Absentees::default(),
             allow_list: AllowList::default(),
             batch: None,
@@ -683,6 +686,7 @@ impl<C: Checks> Aggregator<C> {
         self.replicas = Replicas::default();
         self.wanted = Some(Retry::at(self.now));
         self.absent = Absences::default();
+        self.barred.clear();
         self.batch = None;
         self.batch_len = ClientBatch::LEN_MAX;
         self.current = None;

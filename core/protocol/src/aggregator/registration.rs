@@ -284,6 +284,9 @@ impl<C: Checks> Aggregator<C> {
         if let Some(client) = self.clients.get_mut(client) {
             client.not_before = not_before;
         }
+        // It may have registered while its bar was waived. Its old key could then keep rounds from opening, and only
+        // rounds end the bar.
+        self.barred.insert(*client);
         // The rest of the batch goes next, and alone. Barred clients that return could otherwise spoil every batch.
         let waiting = self.queue.len();
         for peer in self.end_batch().iter().filter(|peer| *peer != client) {
@@ -344,7 +347,12 @@ impl<C: Checks> Aggregator<C> {
             .take_while(|(since, _)| due(since))
             .filter(|(_, peer)| self.allow_list.allows(peer))
             .filter_map(|(_, peer)| Some((*peer, registry.get(peer)?.epoch)));
-        let expire: Vec<(PeerId, Epoch)> = unlisted.into_iter().chain(absent).take(self.batch_len).collect();
+        let barred = core::mem::take(&mut self.barred)
+            .into_iter()
+            .filter(|peer| self.clients.contains_key(peer) && self.allow_list.allows(peer))
+            .filter_map(|peer| Some((peer, registry.get(&peer)?.epoch)));
+        let expire: Vec<(PeerId, Epoch)> =
+            unlisted.into_iter().chain(barred).chain(absent).take(self.batch_len).collect();
         expire.iter().for_each(|(peer, _)| self.notify_if_unlisted(*peer, out));
         if register.is_empty() && expire.is_empty() {
             return;

@@ -72,6 +72,8 @@ struct Log {
     batch: Option<Batch>,
     /// Until when the clients that have spoiled a batch are not registered.
     deferred: BTreeMap<PeerId, Time>,
+    /// By client: who has barred it since its last expiry.
+    barring: BTreeMap<PeerId, batches::Barring>,
     fold: Option<Fold>,
     /// The newest headers, oldest first.
     headers: VecDeque<Known>,
@@ -585,10 +587,11 @@ impl Aggregator {
                 "registers a client that is not on its allow-list",
             )?;
             let is_due = |client| log.absent.get(client).is_some_and(|since| expiry(since) <= turn.now);
-            return need(
-                expire.iter().all(|(client, _)| is_due(client) || !is_listed(client)),
-                "expires a client too early",
-            );
+            for (client, _) in expire {
+                let is_barred = log.barring.remove(client).is_some_and(|barring| barring.is_by_majority);
+                need(is_due(client) || is_barred || !is_listed(client), "expires a client too early")?;
+            }
+            return Ok(());
         }
         // It requests the registry when it gives up a batch, and a barred client has to wait.
         let works = turn.sent.iter().any(|(to, sent)| match **sent {

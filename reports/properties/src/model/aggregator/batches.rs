@@ -25,6 +25,13 @@ pub(super) struct Batch {
     due: Time,
 }
 
+/// The servers that have reported a client as barred, in any batch.
+#[derive(Debug, Default)]
+pub(super) struct Barring {
+    servers: BTreeSet<PeerId>,
+    pub(super) is_by_majority: bool,
+}
+
 impl Aggregator {
     /// `Log::batch` is `None` after a new header, because that may have ended the batch without a visible effect.
     pub(super) fn judge_batch(&mut self, turn: &Turn<'_>) -> Verdict {
@@ -87,8 +94,12 @@ impl Aggregator {
 
     /// A client is barred only if most servers say so. Until then, the next server gets the batch at once.
     fn bar(&mut self, server: PeerId, client: PeerId, turn: &Turn<'_>) -> Verdict {
-        let Some(batch) = &mut self.log.batch else { return Ok(()) };
         let servers = self.servers.linked.values().filter(|it| it.log == self.log.id).count();
+        let barring = self.log.barring.entry(client).or_default();
+        barring.servers.insert(server);
+        barring.is_by_majority |= are_most(barring.servers.len(), servers);
+
+        let Some(batch) = &mut self.log.batch else { return Ok(()) };
         let is_barred = batch.register.get_mut(&client).is_some_and(|barring| {
             if barring.insert(server) {
                 batch.due = turn.now;
