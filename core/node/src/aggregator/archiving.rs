@@ -18,6 +18,8 @@ use zipnet_link::control::Archive;
 /// record allows one more request, for as long as the servers keep the record.
 const ATTEMPTS: usize = 4;
 const REQUEST_PAUSE: Duration = Duration::from_secs(1);
+/// The interval of further requests. During a stall, the next record may already displace the wanted one on the servers.
+const RETRY_INTERVAL: Duration = Duration::from_secs(4);
 /// How long a failing disk is left alone.
 const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 
@@ -28,7 +30,7 @@ pub(super) struct Archiving {
     /// Those of the machine's records that are stored or being stored, and whether as confirmed.
     stored: BTreeMap<Digest, bool>,
     /// How often the servers were asked about each of the machine's records, or about the gap before it.
-    attempts: BTreeMap<Digest, usize>,
+    attempts: BTreeMap<Digest, Attempts>,
     ask_at: Time,
     /// The newest unsaved history of each operator.
     histories: BTreeMap<PeerId, History>,
@@ -36,6 +38,12 @@ pub(super) struct Archiving {
     write_at: Time,
     /// Whether the last write has failed.
     pub(super) has_failed: bool,
+}
+
+#[derive(Debug, Default)]
+struct Attempts {
+    count: usize,
+    last_at: Time,
 }
 
 /// What one write adds to the archive.
@@ -86,7 +94,10 @@ impl Archiving {
         if has_failed {
             self.stored.clear();
         }
-        !std::mem::replace(&mut self.has_failed, has_failed) && has_failed
+
+        let is_first_failure = has_failed && !self.has_failed;
+        self.has_failed = has_failed;
+        is_first_failure
     }
 
     /// Everything that may not be stored yet.
@@ -104,12 +115,23 @@ impl Archiving {
             return None;
         }
         self.attempts.retain(|digest, _| records.iter().any(|signed| signed.digest == *digest));
-        let (digest, from) = (records.len().saturating_sub(RECORDS_KEPT)..records.len())
-            .filter(|at| self.attempts.get(&records[*at].digest) < Some(&(ATTEMPTS + records.len() - 1 - at)))
+
+        let kept_by_servers = records.len().saturating_sub(RECORDS_KEPT)..records.len();
+        let (digest, from) = kept_by_servers
+            .filter(|at| self.may_ask(now, records, *at))
             .find_map(|at| Some((records[at].digest, self.lacks(records, at)?)))?;
+
         let attempts = self.attempts.entry(digest).or_default();
-        (*attempts, self.ask_at) = (*attempts + 1, now.after(REQUEST_PAUSE));
-        Some((from, *attempts - 1))
+        let earlier = attempts.count;
+        *attempts = Attempts { count: earlier + 1, last_at: now };
+        self.ask_at = now.after(REQUEST_PAUSE);
+        Some((from, earlier))
+    }
+
+    fn may_ask(&self, now: Time, records: &[&SignedRecord], at: usize) -> bool {
+        let Some(attempts) = self.attempts.get(&records[at].digest) else { return true };
+        let later_records = records.len() - 1 - at;
+        attempts.count < ATTEMPTS + later_records || now.since(attempts.last_at) >= RETRY_INTERVAL
     }
 
     /// The first round of a gap before the record at this position, or its own if it lacks signatures.
@@ -124,5 +146,46 @@ impl Archiving {
             }
         };
         gap.or((at + 1 < records.len() && !records[at].confirmed()).then_some(record.round))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::types::bitmap::Bitmap;
+    use zipnet_core::wire::message::Record;
+
+    use super::*;
+    use crate::sample::peer;
+
+    #[test]
+    fn missing_signatures_are_requested_throughout_a_stall() {
+        let first = unsigned(Round(1), Digest::default());
+        let second = unsigned(Round(2), first.digest);
+        let mut archiving = Archiving::default();
+
+        let asks_at = |second_of_run: &u64| {
+            let now = Time(0).after(Duration::from_secs(*second_of_run));
+            archiving.next_request(now, &[&first, &second]).is_some()
+        };
+
+        assert_eq!(Vec::from_iter((0..20).filter(asks_at)), [0, 1, 2, 3, 4, 8, 12, 16]);
+    }
+
+    fn unsigned(round: Round, previous: Digest) -> SignedRecord {
+        SignedRecord::new(Arc::new(Record {
+            log: LogId([1; 32]),
+            round,
+            header: Digest::default(),
+            participants: Bitmap::new(2),
+            servers: vec![peer(1), peer(2)],
+            broadcast: Vec::new(),
+            messages: Tree::default(),
+            previous,
+            aggregate: Digest::default(),
+            partials: vec![Digest::default(); 2],
+        }))
     }
 }
