@@ -12,7 +12,7 @@ use zipnet_sim_world::chance::Chance;
 
 use crate::cluster::Cluster;
 use crate::conditions::Conditions;
-use crate::expectations::{Eventually, Situations};
+use crate::expectations::Expectations;
 use crate::failure::{Failures, Finding, StepResult, Timeline};
 use crate::faults::Faults;
 use crate::measurements::Measurements;
@@ -38,12 +38,6 @@ pub(crate) struct Run<'a, S> {
     workloads: Workloads,
 }
 
-/// The expectations that are checked while time passes.
-pub(crate) struct Expectations<'a> {
-    pub(crate) eventually: Eventually<'a>,
-    pub(crate) sometimes: Situations<'a>,
-}
-
 impl<'a, S: Site> Run<'a, S> {
     pub(crate) fn new(scenario: &'a Scenario, site: S, chance: &Chance) -> Self {
         Self {
@@ -55,10 +49,7 @@ impl<'a, S: Site> Run<'a, S> {
             timeline: Timeline::default(),
             caveats: Caveats::default(),
             measurements: Measurements::default(),
-            expectations: Expectations {
-                eventually: Eventually::default(),
-                sometimes: Situations::new(scenario),
-            },
+            expectations: Expectations::new(scenario),
             workloads: Workloads::new(chance),
             cluster: Cluster::new(site),
         }
@@ -190,7 +181,7 @@ impl<'a, S: Site> Run<'a, S> {
         let events_max = if is_ending { 2 * limits.max_events } else { limits.max_events };
 
         let (limit, detail) = if self.cluster.site().events() > events_max {
-            ("max_events", format!("more than {} events happened", limits.max_events))
+            ("max_events", format!("more than {events_max} events happened"))
         } else if !is_ending && now > Time::default().after(limits.time_limit.duration()) {
             ("time_limit", format!("more than {} passed", limits.time_limit))
         } else {
