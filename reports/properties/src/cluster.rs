@@ -304,8 +304,8 @@ impl Cluster {
 
     /// The same for any node with this identity.
     pub(crate) fn peer_clock_wrong_until(&self, peer: &PeerId) -> Option<Time> {
-        let homes = self.nodes.iter().filter(|(_, record)| record.peer == *peer);
-        homes.filter_map(|(node, _)| self.clock_wrong_until(*node)).max()
+        let machines = self.nodes.iter().filter(|(_, record)| record.peer == *peer);
+        machines.filter_map(|(node, _)| self.clock_wrong_until(*node)).max()
     }
 }
 
@@ -339,7 +339,7 @@ impl Cluster {
 
     /// Whether an identity has ever had a fault, stopped, lost its disk or declined an aggregator.
     pub(crate) fn has_had_outage(&self, peer: &PeerId) -> bool {
-        self.recovery.has_had_fault(peer)
+        self.recovery.has_had_outage(peer)
     }
 
     /// For how long an identity has run since its start or its last outage, unless that may still explain a stall.

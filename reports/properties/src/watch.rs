@@ -111,6 +111,8 @@ impl Watch {
     }
 
     /// Why a property has not been able to check anything so far, if that is the case.
+    ///
+    /// It is also `None` for a name that is not watched; [`Self::cases`] lists those that are.
     #[must_use]
     pub fn cannot_tell(&self, name: &str) -> Option<&'static str> {
         if self.waived.contains(name) {

@@ -1,7 +1,7 @@
 //! Why a run ends early, and the text that explains it.
 //!
-//! [`Failures`] builds each [`Finding`]. Its detail has the leftovers so far, the `timeline` of actions, and the `causes`
-//! that nodes give for a stall.
+//! [`Failures`] builds the [`Finding`] of a step, an exit or a property. Its detail can have the leftovers so far, the
+//! `timeline` of actions, and the `causes` that nodes give for a stall.
 
 use std::collections::BTreeMap;
 

@@ -162,7 +162,7 @@ pub trait Site {
     /// Removes that fault.
     fn cure(&mut self, node: NodeId, node_fault: NodeFault);
 
-    /// Resets the connections of a node. Returns whether that is supported.
+    /// Resets the connections of a node, which counts as a fault of every node. Returns whether that is supported.
     fn reset(&mut self, node: NodeId) -> bool;
 
     /// Corrupts this many pages on the disk of a machine.
@@ -375,6 +375,7 @@ pub trait Site {
     fn cannot_tell(&self, always: &Always) -> Option<&'static str>;
 
     /// Where to find more diagnostics than the node's last log lines.
+    #[doc(alias = "further_diagnostics")]
     fn more(&self) -> Option<String>;
 
     /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.

@@ -9,8 +9,11 @@
 //! | --- | --- | --- |
 //! | one round, by a connected client | a fault at that client; a fault, restart, stall or operator's action at a server or an aggregator; a network delay that can make its envelope late | [`ROUNDS_SETTLE`] |
 //! | one round, by a connected client | it has missed a repeat because of a fault | [`ROUNDS_LEFT_OUT`] |
+//! | one round, by a client | it has lost its link with the aggregator, declined a header, or was barred or rejected | the round that is due |
 //! | more than [`ROUNDS_MISSED_MAX`] in a row, by any node | its own fault or start | [`REJOIN`] |
+//! | up to [`ROUNDS_LEFT_OUT`] more in a row, by a client | it has missed a repeat, for any reason | the rest of the run |
 //! | a round, by everyone, because it is abandoned | a fault, start, exit, stall or change of membership at any node | [`ROUNDS_SETTLE`] |
+//! | the same | it had too few envelopes, or it ended at once after a server had declined a header | that round |
 //! | any round, by a node | it has declined a header for a lasting reason, or was refused, barred or retired | until it takes part again |
 //! | any round | some node has been Byzantine | the rest of the run |
 //!

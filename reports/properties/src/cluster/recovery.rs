@@ -23,7 +23,7 @@ pub(super) struct Recovery {
 struct Identity {
     /// Its last start or fault. `Time::NEVER` while no process runs.
     since: Time,
-    has_had_fault: bool,
+    has_had_outage: bool,
     /// Whether it has not done its part in a whole round since a fault. It may lack its disk, a quorum or an approval.
     is_recovering: bool,
 }
@@ -32,7 +32,7 @@ impl Recovery {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
             Seen::Started(_) => {
-                let node = Identity { since: now, has_had_fault: false, is_recovering: false };
+                let node = Identity { since: now, has_had_outage: false, is_recovering: false };
                 self.nodes.entry(subject.peer).or_insert(node).since = now;
             }
             Seen::Exited { .. } | Seen::Killed => self.fail(subject.peer, Time::NEVER),
@@ -55,8 +55,8 @@ impl Recovery {
         }
     }
 
-    pub(super) fn has_had_fault(&self, peer: &PeerId) -> bool {
-        self.nodes.get(peer).is_some_and(|node| node.has_had_fault)
+    pub(super) fn has_had_outage(&self, peer: &PeerId) -> bool {
+        self.nodes.get(peer).is_some_and(|node| node.has_had_outage)
     }
 
     /// For how long a node has run without a new fault, unless an earlier one or its start may still have effects.
@@ -67,7 +67,7 @@ impl Recovery {
 
     fn fail(&mut self, peer: PeerId, since: Time) {
         let since = self.nodes.get(&peer).map_or(since, |node| node.since.max(since));
-        self.nodes.insert(peer, Identity { since, has_had_fault: true, is_recovering: true });
+        self.nodes.insert(peer, Identity { since, has_had_outage: true, is_recovering: true });
     }
 
     fn took_part(&mut self, peer: &PeerId, opened_at: Time) {
