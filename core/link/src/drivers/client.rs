@@ -32,6 +32,7 @@ use crate::config::tuning::{ROUND_DEADLINE, count};
 use crate::config::{ClientPart, Config, Part};
 use crate::connection::admit::ConnectionId;
 use crate::connection::admit::evidence::process;
+use crate::connection::frame::Shortage;
 use crate::connection::transport::Connection as _;
 use crate::control::{Control, Controls, Exit, Expiry, Fate, Output, Replies, Settled};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
@@ -265,6 +266,16 @@ impl<H: Host> ClientDriver<H> {
 
     fn floors(&self) -> Option<Floors> {
         self.runner.machine.round_floor().map(|round| Floors { own: self.min_participants, round })
+    }
+
+    /// What the aggregator in use says about missing members.
+    fn shortage(&self, endpoint: &Endpoint<H>) -> Option<Shortage> {
+        let claim_of = |peer: PeerId| endpoint.links.link(&peer)?.shortage;
+        match self.upstream(endpoint) {
+            Some(upstream) => claim_of(upstream),
+            // Until a header names one, any linked aggregator may be a standby, which claims nothing.
+            None => endpoint.links.peers(Role::Aggregator).find_map(claim_of),
+        }
     }
 }
 
@@ -625,10 +636,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
                 left_out: client.left_out(),
                 gets_no_headers: self.omissions.go_on(now, self.patience()),
                 refusals: endpoint.refusal_reasons(),
-                shortage: self
-                    .upstream(endpoint)
-                    .or(aggregator)
-                    .and_then(|peer| endpoint.links.link(&peer)?.shortage),
+                shortage: self.shortage(endpoint),
             },
             send_delay: self.send_delay,
             roster: client.last_roster().to_vec(),
