@@ -186,6 +186,8 @@ mod tests {
             previous,
             aggregate: Digest::default(),
             partials: vec![Digest::default(); 2],
+            index: round.0,
+            chain: Digest::default(),
         }))
     }
 }
