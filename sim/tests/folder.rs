@@ -35,7 +35,7 @@ until.rounds-finalized = { count = 2, within = "40s" }
 pub(crate) const COLD_START: &str = "scenarios/runbooks/01-cold-start.toml";
 
 /// The sentence of the property that the defect `chain-records` violates.
-pub(crate) const CHAIN: &str = "Every record names the digest of the record before it";
+pub(crate) const CHAIN: &str = "Each record contains the digest of the previous record of its log";
 
 /// One run of the scenario of [`Folder::new`].
 pub(crate) const RUN: &str = "run a.toml --seed 0 --jobs 1";
