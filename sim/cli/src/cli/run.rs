@@ -30,7 +30,8 @@ pub(super) struct RunFlags {
     #[arg(long, value_name = "S", value_parser = values::seed, help_heading = "Seeds")]
     seed: Option<u64>,
     /// Give a scenario no further seed once its runs have N events, repetitions included, and its checks over all seeds
-    /// pass. The seeds that its file names always run. The runs are the same on every machine.
+    /// pass. The seeds that its file names always run, and all do with a percentile threshold or a baseline. The runs are
+    /// the same on every machine.
     #[arg(long, value_name = "N", value_parser = events, conflicts_with_all = ["seed", "shard", "live", "until_saturated", "save_baseline"], help_heading = "Seeds")]
     event_budget: Option<u64>,
     /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use zipnet_reports::baseline::Baseline;
 use zipnet_reports::coverage::{self, Coverage};
 use zipnet_reports::{Finding, Mode, RunResult, Verdict};
+use zipnet_scenarios_format::words::Stat;
 use zipnet_sim_world::util::count;
 
 use super::Options;
@@ -38,6 +39,9 @@ pub(crate) struct Task {
     pub(crate) is_shard: bool,
     /// Whether it has to be saturated in the end.
     pub(crate) until_saturated: bool,
+    /// Whether a statistic is judged that further seeds could move either way. Ending as soon as it passes would let the
+    /// result choose the sample.
+    needs_all_seeds: bool,
     event_budget: Option<u64>,
     /// How many runs that budget has left out.
     pub(crate) left_out: u64,
@@ -150,6 +154,8 @@ impl Task {
                 .cloned()
                 .map_or(Before::Missing, Before::Known)
         });
+        let has_percentile = scenario.thresholds.iter().any(|it| !matches!(it.stat, Stat::Min | Stat::Max));
+        let needs_all_seeds = judged_over_seeds && (has_percentile || matches!(before, Before::Known(_)));
         let unlink =
             options.unlink || options.live.is_none() && scenario.tags.iter().any(|tag| tag == "unlink");
         let mode = options.mode();
@@ -166,7 +172,8 @@ impl Task {
             requires_effect,
             is_shard: options.shard.count > 1,
             until_saturated,
-            event_budget: options.event_budget,
+            needs_all_seeds,
+            event_budget: if needs_all_seeds { None } else { options.event_budget },
             left_out: 0,
             check_determinism: options.check_determinism,
             live: options.live.clone(),
@@ -303,8 +310,9 @@ impl Task {
     fn has_seen_enough(&self) -> bool {
         let held = self.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
         let coverage = Coverage::of(self.sweep.results());
-        held < self.sweep.done.len()
-            || (coverage.saturated || coverage.seen == 0) && judge::passes_over_seeds(self)
+        let has_failed = held < self.sweep.done.len();
+        let is_covered = coverage.saturated || coverage.seen == 0;
+        has_failed || is_covered && !self.needs_all_seeds && judge::passes_over_seeds(self)
     }
 
     fn job(&self, task: usize, part: Part, seed: u64, defect: Option<String>, repeat: bool) -> Job {
@@ -604,6 +612,40 @@ mod tests {
         assert_eq!(sweep(Selected { seeds: vec![6, 77], ..plain() }, true), (vec![6, 77], 800, 0));
         assert_eq!(sweep(needing("late"), false), (vec![0, 1, 2, 3, 4], 500, 0));
         assert_eq!(sweep(needing("never"), false), (Vec::from_iter(0..8), 800, 3));
+    }
+
+    #[test]
+    fn no_sweep_ends_early_because_a_percentile_or_a_baseline_is_met() {
+        let seeds = Choice::Sweep(Seeds::count(100));
+        let budget = || Options { event_budget: Some(1), seeds, ..options() };
+        let search = || Options { until_saturated: true, seeds, ..options() };
+        let run = |seed| RunResult {
+            thresholds: [("stalls".to_owned(), vec![if seed < 60 { 1 } else { 9_000 }])].into(),
+            situations: ["the same".to_owned()].into(),
+            ..result(seed, Verdict::Held)
+        };
+        let sweep = |scenario, options: Options| {
+            let mut task = Task::new(scenario, &options);
+            (run_all(&mut task, |job| run(job.seed)).len(), judge::judge(&task, None).exit.code())
+        };
+
+        let with_threshold = |stat: &str| {
+            let text = format!(
+                "schema = 1\ntitle = 't'\nprose = 'p'\ntopology = {{ servers = 3, aggregators = 1, clients = 2 }}\n\
+                 step = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n[[threshold]]\nid = 'stalls'\nsay = 's'\n\
+                 metric = 'zipnet_round_stalled_seconds'\nstat = '{stat}'\nmax = '5s'"
+            );
+            Selected { thresholds: zipnet_scenarios_format::read("", &text).unwrap().thresholds, ..plain() }
+        };
+        assert_eq!(sweep(with_threshold("p90"), budget()), (100, 1));
+        assert_eq!(sweep(with_threshold("p90"), search()), (100, 1));
+        assert_eq!(sweep(with_threshold("min"), budget()), (1, 0));
+        assert_eq!(sweep(with_threshold("min"), search()), (50, 0));
+
+        let earlier = Vec::from_iter((0..20).map(run));
+        let mut known = zipnet_reports::baseline::Baselines::default();
+        known.put(&plain().stored_names, Baseline::of(&plain().name, &Vec::from_iter(&earlier)).unwrap());
+        assert_eq!(sweep(plain(), Options { baselines: Some(known), ..budget() }), (100, 0));
     }
 
     #[test]
