@@ -69,7 +69,8 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     }
 }
 
-/// The scenario with its generated steps, and with node counts and faults that are drawn from the seed.
+/// The scenario with its generated steps, and with faults that are drawn from the seed. So are the node counts of a
+/// generated procedure.
 pub fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
     let whole = with_steps(&swarm::resized(scenario, seed), seed).into_owned();
     swarm::stormy(&layout::drawn(whole, seed), seed)

@@ -1,4 +1,5 @@
-//! Swarm testing (Groce et al., ISSTA 2012): each seed has its own few kinds of faults, and its own size.
+//! Swarm testing (Groce et al., ISSTA 2012): each seed has its own few kinds of faults. A generated procedure also has
+//! its own size.
 //!
 //! With every kind enabled in every run, faults mask each other: a crash clears the long queue that a slow
 //! disk was building. So each run enables only a few kinds, at possibly high intensity.
@@ -8,9 +9,7 @@
 
 use zipnet_scenarios_format::env::Setting;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
-use zipnet_scenarios_format::scenario::{
-    Deployment, Expectation, Fault, ForEach, Latency, Placed, Step, StepId,
-};
+use zipnet_scenarios_format::scenario::{Deployment, Expectation, Fault, Latency, Placed, Step, StepId};
 use zipnet_scenarios_format::tuning::{MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN};
 use zipnet_scenarios_format::value::{Draw, Drawn, Int, Span};
 use zipnet_scenarios_format::verbs::{Check, Condition, Do, FaultDo, WorkloadDo};
@@ -27,71 +26,45 @@ const PATIENCE: u64 = 120_000;
 /// How many storms a run has, on average.
 const STORMS: usize = 3;
 
-/// The scenario with node counts drawn from the seed. One that depends on its server count keeps it.
+/// A generated scenario with node counts and round parameters drawn from the seed.
 pub(crate) fn resized(scenario: &Scenario, seed: u64) -> Scenario {
+    // Written actions are correct only for their own topology: an allow-list cannot name a client that is added here.
+    let has_written_actions = scenario.steps.iter().any(|step| !step.acts.is_empty());
+    if scenario.generated.is_none() || has_written_actions {
+        return scenario.clone();
+    }
+
     // It may name nodes, or ask for floors, that do not fit that size.
     let fits =
         |resized: &Scenario| zipnet_scenarios_format::read_recorded("resized", &resized.to_toml()).is_ok();
     Some(in_any_size(scenario, seed)).filter(fits).unwrap_or_else(|| scenario.clone())
 }
 
-/// Whether a step publishes a message or changes the round parameters.
-pub(crate) fn needs_its_params(scenario: &Scenario) -> bool {
-    scenario.steps.iter().flat_map(|step| &step.acts).any(|act| {
-        matches!(
-            act.verb,
-            Do::Publish { .. }
-                | Do::Upgrade { layout: Some(_), .. }
-                | Do::Upgrade { tag_len: Some(_), .. }
-                | Do::Upgrade { num_slots: Some(_), .. }
-                | Do::Upgrade { slot_bytes: Some(_), .. }
-                | Do::Upgrade { row_bytes: Some(_), .. }
-                | Do::Upgrade { max_message_bytes: Some(_), .. }
-        )
-    })
-}
-
 fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
     let (mut scenario, random) = (scenario.clone(), &mut Random::new(seed).fork("size"));
-    let needs_shape = needs_its_params(&scenario);
     let main = &mut scenario.deployments[0];
-    if !needs_shape {
-        (main.params.num_slots, main.params.slot_bytes) =
-            (one_of(random, &[1, 3, 16, 64]), one_of(random, &[49, 100, 256]));
-        for WorkloadDo::Publish { payload_bytes, .. } in
-            scenario.workloads.iter_mut().map(|workload| &mut workload.act)
-        {
-            payload_bytes.0 = Drawn::Range { min: int(16), max: int(main.params.payload_len()) };
-        }
+    main.params.num_slots = one_of(random, &[1, 3, 16, 64]);
+    main.params.slot_bytes = one_of(random, &[49, 100, 256]);
+    for WorkloadDo::Publish { payload_bytes, .. } in
+        scenario.workloads.iter_mut().map(|workload| &mut workload.act)
+    {
+        payload_bytes.0 = Drawn::Range { min: int(16), max: int(main.params.payload_len()) };
     }
+
     let before = main.clients;
     let clients = if random.permille(30) {
         one_of(random, &[33, 65, 200])
     } else {
         one_of(random, &[1, 2, 3, 3, 4, 4, 5, 8, 9, 17])
     };
-    let servers =
-        scenario.generated.is_some().then(|| one_of(random, &[2, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7]));
-    match servers {
-        Some(servers) => populate(main, servers, clients, random),
-        // A scenario that starts some clients later depends on the client count.
-        None if (1..=before).any(|number| !main.starts(Role::Client, number)) => {}
-        None => main.clients = before.max(clients),
-    }
-    // A step that names every client, to reach those that are down too, also gets the added ones.
-    let client = |number| NodeRef::new(Role::Client, Which::Number(number));
-    for step in &mut scenario.steps {
-        if let Some(ForEach::Nodes(nodes)) = &mut step.for_each
-            && (1..=before).all(|number| nodes.contains(&client(number)))
-        {
-            nodes.extend((before + 1..=main.clients).map(client));
-        }
-    }
+    let servers = one_of(random, &[2, 3, 3, 3, 3, 3, 4, 4, 4, 5, 5, 6, 7]);
+    populate(main, servers, clients, random);
+
     let is_crowded =
         main.params.layout == Layout::Slots && all_may_collide(main.clients, main.params.num_slots);
     for until in scenario.steps.iter_mut().flat_map(|step| &mut step.untils) {
         if let Condition::Registered { servers: counted, clients } = &mut until.condition {
-            *counted = servers.map(|servers| int(servers.into())).or(*counted);
+            *counted = Some(int(servers.into()));
             *clients = clients
                 .map(|count| int((count.get() + u64::from(main.clients)).saturating_sub(before.into())));
         }
@@ -324,14 +297,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_swarm_keeps_the_parameters_if_an_upgrade_changes_any_of_them() {
-        let runbook = include_str!("../../../scenarios/runbooks/07-change-round-parameters.toml");
-        for change in ["num_slots = 32", "slot_bytes = 512", "tag_len = 8", "layout = 'coded'"] {
-            let text = runbook.replace("num_slots = 32, slot_bytes = 512", change);
-            let scenario = zipnet_scenarios_format::read("upgrade", &text).unwrap();
-            let shape =
-                |it: &Scenario| (it.deployments[0].params.num_slots, it.deployments[0].params.slot_bytes);
-            assert_eq!(shape(&in_any_size(&scenario, 1)), shape(&scenario), "{change}");
+    fn a_procedure_with_written_actions_keeps_its_size() {
+        let runbook = include_str!("../../../scenarios/runbooks/02-rolling-restart.toml");
+        let generated = include_str!("../../../scenarios/faults/any-order.toml");
+        let extended =
+            format!("{generated}\n[[step]]\nid = 'a'\nsay = 's'\ndo.restart = {{ node = 'client-1' }}");
+        for (text, is_resized) in [(runbook, false), (&extended, false), (generated, true)] {
+            let scenario = zipnet_scenarios_format::read("swarm", text).unwrap();
+            let differs = |seed| resized(&scenario, seed).to_toml() != scenario.to_toml();
+            assert_eq!((0..5).any(differs), is_resized, "{text}");
         }
     }
 

@@ -3,12 +3,11 @@
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::params::Params;
 use zipnet_scenarios_format::value::{Drawn, Int};
-use zipnet_scenarios_format::verbs::WorkloadDo;
+use zipnet_scenarios_format::verbs::{Do, WorkloadDo};
 use zipnet_scenarios_format::words::Layout;
 use zipnet_sim_world::random::Random;
 
 use super::recommended::DELAYED_PERMILLE;
-use crate::swarm::needs_its_params;
 
 /// Makes a third of the runs coded, and overloads half of all coded runs so that rounds are repeated.
 ///
@@ -39,6 +38,22 @@ pub(super) fn drawn(mut scenario: Scenario, seed: u64) -> Scenario {
         }
     }
     scenario
+}
+
+/// Whether a step publishes a message or changes the round parameters.
+fn needs_its_params(scenario: &Scenario) -> bool {
+    scenario.steps.iter().flat_map(|step| &step.acts).any(|act| {
+        matches!(
+            act.verb,
+            Do::Publish { .. }
+                | Do::Upgrade { layout: Some(_), .. }
+                | Do::Upgrade { tag_len: Some(_), .. }
+                | Do::Upgrade { num_slots: Some(_), .. }
+                | Do::Upgrade { slot_bytes: Some(_), .. }
+                | Do::Upgrade { row_bytes: Some(_), .. }
+                | Do::Upgrade { max_message_bytes: Some(_), .. }
+        )
+    })
 }
 
 #[cfg(test)]
