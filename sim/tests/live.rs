@@ -311,7 +311,8 @@ fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
     has(&without_upgrade.exits(2).all(), "needs a scenario with an upgrade");
     let unused =
         "[[step]]\nid = \"patch\"\nsay = \"It keeps running.\"\ndo.upgrade = { node = \"client-1\" }\n";
-    for (name, steps) in [("from", PATCH), ("from-unused", unused)] {
+    let resized = PATCH.replacen("\"client-1\"", "\"client-1\", num_slots = 32", 1);
+    for (name, steps) in [("from", PATCH), ("from-resized", &resized), ("from-unused", unused)] {
         let stage = Stage::new(name, Cast::default(), &format!("{STARTS}{steps}"));
         let [old, out] = ["bin/old", "out"].map(|name| stage.folder.join(name).display().to_string());
         has(&stage.run(&["--upgrade-from", &old]).exits(78).all(), "--upgrade-from needs the folder");
@@ -321,8 +322,9 @@ fn nodes_start_on_the_earlier_release_and_the_results_name_both() {
         let named = r#"{"version":"0.1.2","commit":"9ac9bf6200","wire"#;
         stage.copy_binaries("old", &[("booting\"", "booting old\""), ("{\"wire", named)]);
         let report = format!("{out}.html");
-        let said = stage.run(&["--upgrade-from", &old, "--out", &out, "--report", &report]).exits(0);
-        let is_upgraded = steps == PATCH;
+        let is_upgraded = steps != unused;
+        let code = if is_upgraded { 0 } else { 3 };
+        let said = stage.run(&["--upgrade-from", &old, "--out", &out, "--report", &report]).exits(code);
         assert_eq!(fs::read_to_string(report).unwrap().contains("from 0.1.2 (9ac9bf62) to"), is_upgraded);
         has(
             &Vec::from_iter(said.out.split_whitespace()).join(" "),

@@ -371,6 +371,11 @@ pub trait Site {
     /// The actions that were skipped or only imitated here.
     fn left_out(&self) -> Vec<String>;
 
+    /// Whether the run was given a release to test, which no node has run.
+    fn has_untested_release(&self) -> bool {
+        false
+    }
+
     /// Why a property cannot be checked, if it cannot.
     fn cannot_tell(&self, always: &Always) -> Option<&'static str>;
 

@@ -11,6 +11,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_node::config::parameter_settings;
 use zipnet_reports::Upgraded;
 use zipnet_scenarios_format::node::Role;
+use zipnet_sim_engine::site::Upgrade;
 
 use super::reader;
 
@@ -40,6 +41,8 @@ pub(crate) struct Binaries {
     own: Build,
     others: Vec<(Build, PathBuf)>,
     upgrade: Option<(Build, PathBuf, Upgraded)>,
+    /// Whether `--upgrade-from` was given, so that the run exists to test the binaries of `upgrade`.
+    rehearses_release: bool,
 }
 
 /// The versions that binaries report.
@@ -67,6 +70,12 @@ impl Info {
 }
 
 impl Build {
+    /// Whether it has every version that an `upgrade` names.
+    pub(super) fn can_stand_for(self, upgrade: &Upgrade) -> bool {
+        upgrade.wire_version.is_none_or(|version| version == self.wire_version)
+            && upgrade.machine_version.is_none_or(|version| version == self.machine_version)
+    }
+
     /// Converts to the node's own type. `None` if no node can have these versions.
     pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
         Some(zipnet_node::config::Build {
@@ -117,7 +126,8 @@ impl Binaries {
             }
             None => None,
         };
-        Ok(Self { folder: folder.to_owned(), own, others, upgrade })
+        let rehearses_release = folders.upgrade_from.is_some();
+        Ok(Self { folder: folder.to_owned(), own, others, upgrade, rehearses_release })
     }
 
     /// Where the first build is.
@@ -130,8 +140,13 @@ impl Binaries {
         self.own
     }
 
-    /// The binaries that a patch upgrade installs, if there are any.
-    pub(super) fn patch(&self) -> Option<(Build, PathBuf)> {
+    /// Whether the run exists to test the new binaries.
+    pub(super) const fn rehearses_release(&self) -> bool {
+        self.rehearses_release
+    }
+
+    /// The new binaries that an `upgrade` installs, if there are any.
+    pub(super) fn new_release(&self) -> Option<(Build, PathBuf)> {
         self.upgrade.as_ref().map(|(build, folder, _)| (*build, folder.clone()))
     }
 

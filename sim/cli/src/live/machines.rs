@@ -43,8 +43,8 @@ pub(super) struct Machine {
     pub(super) build: Build,
     /// The round parameters that its settings select.
     pub(super) params: RoundParams,
-    /// The folder of the installed binaries, if a patch upgrade has replaced them.
-    pub(super) patched: Option<PathBuf>,
+    /// The folder of the installed binaries, if an `upgrade` has installed the new ones.
+    pub(super) new_release: Option<PathBuf>,
     /// Its state folder.
     pub(super) state: PathBuf,
     pub(super) stdout: PathBuf,
@@ -84,8 +84,8 @@ pub(super) struct Machines<'a> {
     /// Lines that were printed.
     pub(super) lines: u64,
     pub(super) left_out: Vec<String>,
-    /// Whether a process has been started from the binaries of a patch upgrade.
-    pub(super) has_run_patch: bool,
+    /// Whether a process has been started from the new binaries.
+    pub(super) has_run_new_release: bool,
     /// Processes started.
     pub(super) starts: u64,
     /// Processes that were killed in place of a power failure.
@@ -119,7 +119,7 @@ impl<'a> Machines<'a> {
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
             build: binaries.own(),
             params: round_params(cast.deployment(node)),
-            patched: None,
+            new_release: None,
             state: state.join(&member.name),
             stdout: logs.join(format!("{}.out", member.name)),
             log: Tail::new(logs.join(format!("{}.log", member.name))),
@@ -161,7 +161,7 @@ impl<'a> Machines<'a> {
                 .map(|fault| format!("the fault {} ({})", fault.id, fault.act.verb()))
                 .chain(scenario.tuning.as_ref().map(|_| "the tuning of nodes".to_owned()))
                 .collect(),
-            has_run_patch: false,
+            has_run_new_release: false,
             starts: 0,
             crashes: 0,
         })
@@ -191,8 +191,8 @@ impl<'a> Machines<'a> {
 
     /// The folder with the binaries that are installed on a node.
     pub(super) fn binaries_of(&mut self, node: NodeId) -> Result<PathBuf, Refusal> {
-        let Machine { build, patched, .. } = self.get(node);
-        match patched.as_deref().or_else(|| self.binaries.of(*build)) {
+        let Machine { build, new_release, .. } = self.get(node);
+        match new_release.as_deref().or_else(|| self.binaries.of(*build)) {
             Some(folder) => Ok(folder.to_owned()),
             None => Err(self.uncontrolled(format!("another build of the binaries ({build})"))),
         }

@@ -221,14 +221,18 @@ impl Site for Machines<'_> {
             machine_version: upgrade.machine_version.unwrap_or(first.machine_version),
         };
         let is_patch = build == first && params == round_params(deployment) && !upgrade.is_original;
-        let patch = self.binaries.patch().filter(|_| is_patch);
-        if is_patch && patch.is_none() {
+        let release = self.binaries.new_release().filter(|(new, _)| {
+            is_patch
+                || self.binaries.rehearses_release() && !upgrade.is_original && new.can_stand_for(upgrade)
+        });
+        if is_patch && release.is_none() {
             self.leave_out(Upgrade::IMITATED.to_owned());
         }
+
         let machine = self.get_mut(node);
         machine.params = params;
-        (machine.build, machine.patched) =
-            patch.map_or((build, None), |(build, folder)| (build, Some(folder)));
+        (machine.build, machine.new_release) =
+            release.map_or((build, None), |(build, folder)| (build, Some(folder)));
         self.binaries_of(node).map(drop)
     }
 
@@ -407,9 +411,13 @@ impl Site for Machines<'_> {
     }
 
     fn left_out(&self) -> Vec<String> {
-        let is_unused = self.binaries.patch().is_some() && !self.has_run_patch;
+        let is_unused = self.binaries.new_release().is_some() && !self.has_run_new_release;
         let unused = is_unused.then(|| "the upgrade (no node ran the new binaries)".to_owned());
         self.left_out.iter().cloned().chain(unused).collect()
+    }
+
+    fn has_untested_release(&self) -> bool {
+        self.binaries.rehearses_release() && !self.has_run_new_release
     }
 
     fn cannot_tell(&self, always: &Always) -> Option<&'static str> {
@@ -442,7 +450,7 @@ impl Site for Machines<'_> {
         checked.insert(Always::Validity {}.verb().to_owned(), self.broadcasts.rounds_read());
         Outcome {
             live: true,
-            upgrade: self.binaries.upgrade().filter(|_| self.has_run_patch),
+            upgrade: self.binaries.upgrade().filter(|_| self.has_run_new_release),
             checked,
             events: self.lines,
             ..Outcome::default()

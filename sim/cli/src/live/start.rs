@@ -17,7 +17,7 @@ use super::process::Process;
 impl Machines<'_> {
     pub(super) fn start_process(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal> {
         let folder = self.binaries_of(node)?;
-        self.has_run_patch |= self.get(node).patched.is_some();
+        self.has_run_new_release |= self.get(node).new_release.is_some();
         let role = self.cast.get(node).role;
         let is_guest = self.guests.as_ref().is_some_and(|guests| guests.has(node));
         let name = if is_guest { guest::BINARY.to_owned() } else { build::binary(role) };

@@ -18,6 +18,12 @@ use crate::state::Phase;
 /// Reports what could not be checked in a run that otherwise passed.
 pub(super) fn unchecked_parts<S: Site>(run: &mut Run<'_, S>) -> Option<Finding> {
     always::note_hidden(run.scenario(), run.cluster.site(), &mut run.caveats);
+    if run.cluster.site().has_untested_release() {
+        let sentence = "A rehearsal with --upgrade-from runs the new release.";
+        let reason = "no node ran the new binaries; start a node after its `upgrade`".to_owned();
+        run.caveats.add_unchecked("upgrade-from", sentence, 1, reason);
+    }
+
     let parts = run.caveats.unchecked();
     let first = parts.first()?;
 

@@ -179,7 +179,7 @@ impl ObservedNode {
         self.unsent
     }
 
-    pub(super) const fn home(&self) -> usize {
+    pub(crate) const fn home(&self) -> usize {
         self.home
     }
 
