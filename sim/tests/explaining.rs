@@ -387,3 +387,47 @@ until.rounds-finalized = { count = 2, within = "60s" }"#;
     let mut lines = [&events, &shown, &found].into_iter().flat_map(|text| text.lines());
     assert_eq!(lines.find(|line| debug.is_match(line)), None);
 }
+
+#[test]
+fn a_stall_that_has_ended_is_explained_from_its_beginning() {
+    let step = r#"do = [
+  { stop = { node = "aggregator-1" } },
+  { wait = { for = "30s" } },
+  { start = { node = "aggregator-1" } },
+]
+until.rounds-finalized = { count = 2, within = "40s" }"#;
+    let later = r#"do.restart = { node = "client-1" }
+check.rounds-went-on = { since = "step-1", gap = "20s" }"#;
+    let folder = Folder::new("past-stall", &[step, later]);
+    let said = folder.exits(&format!("{RUN} --traces traces"), 1).out;
+    for words in
+        ["the pause begins", "stop aggregator-1", "aggregator-away on", "the next round is finalized"]
+    {
+        assert_says(&said, words);
+    }
+    assert!(!said.contains("restart client-1"), "{said}");
+
+    let trace = fs::read_dir(folder.0.join("traces")).unwrap().next().unwrap().unwrap().file_name();
+    let shown = folder.run(&format!("show traces/{}", trace.display())).out;
+    let beginning = Regex::new(r"(event \d+), [0-9]\.\d+ s, \S+: the failure begins here").unwrap();
+    let event = &beginning.captures(&said).unwrap_or_else(|| panic!("{said}"))[1];
+    assert_says(&shown, &format!("{event}: The failure begins here."));
+}
+
+#[test]
+fn a_check_that_looks_back_lists_the_actions_before_what_it_has_found() {
+    for check in [
+        "no-round-finalized = {}",
+        r#"no-log-event = { node = "client-1", event = "booting", since = "step" }"#,
+        r#"log-order = { node = "client-1", events = ["booting", "spawning"] }"#,
+    ] {
+        let step = format!(
+            "do = [{{ restart = {{ node = 'client-1' }} }}, {{ wait = {{ for = '20s' }} }}, \
+             {{ restart = {{ node = 'client-2' }} }}]\ncheck.{check}"
+        );
+        let said = Folder::new("looks-back", &[&step]).exits(RUN, 1).out;
+        assert_says(&said, "restart client-1");
+        assert_says(&said, "the failure begins here");
+        assert!(!said.contains("restart client-2"), "{said}");
+    }
+}

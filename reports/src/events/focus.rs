@@ -1,7 +1,8 @@
 //! Finds the event at which to start reading a failure.
 //!
 //! A violation is noticed at the event that causes it. A timeout, a failed check and an unexpected exit are noticed
-//! later, so their last event is usually unrelated.
+//! later, so their last event is usually unrelated. A check that looks back in time names the event at which its failure
+//! began.
 
 use zipnet_facts::Level;
 
@@ -26,14 +27,14 @@ impl Events<'_> {
         let end = self.place(failure.event)?;
         let is_timeout = verdict == Verdict::NotConverged;
         let found = |place: usize, reason: &str| Focus { place, reason: printable(reason) };
+        if let Some(place) = self.beginning(failure, end) {
+            return Some(found(place, "The failure begins here. A later check has found it."));
+        }
         if !is_timeout && self.noticed(failure).is_some() {
             return Some(found(end, "The failure was detected at this event."));
         }
         let unchecked = || {
-            let is_its_step = |event: &Event<'_>| {
-                event.step().is_some_and(|id| id.split('[').next() == Some(failure.property.as_str()))
-            };
-            let place = self.latest(end, is_its_step).filter(|_| verdict == Verdict::Inconclusive)?;
+            let place = self.failed_step(failure, end).filter(|_| verdict == Verdict::Inconclusive)?;
             Some(found(place, "The inconclusive step begins here."))
         };
         let at_node = || {
@@ -62,6 +63,20 @@ impl Events<'_> {
         let mut places: Vec<_> = notable.map(|(place, _)| place).take(count).collect();
         places.reverse();
         places
+    }
+
+    /// Where the step that has failed begins. `None` if something else has failed, such as a property.
+    fn failed_step(&self, failure: &Failure, end: usize) -> Option<usize> {
+        self.latest(end, |event| {
+            event.step().is_some_and(|id| id.split('[').next() == Some(failure.property.as_str()))
+        })
+    }
+
+    /// The related event of a step's failure, or the next one if the trace has left that out.
+    fn beginning(&self, failure: &Failure, end: usize) -> Option<usize> {
+        let related = failure.events.first()?;
+        self.failed_step(failure, end)?;
+        Some(self.all[..end].partition_point(|event| event.number < related.event))
     }
 
     /// Where a node stopped for good or, with `or_stall`, reported a stall that never ended.
@@ -171,6 +186,7 @@ mod tests {
                 node: node.map(str::to_owned),
                 detail: detail.to_owned(),
                 class: Class { rule: String::new(), causes: ["no-quorum".to_owned()].into() },
+                events: Vec::new(),
                 ..sample::run().failure.unwrap()
             };
             let focus = Events::read(RUN).focus(verdict, &failure).unwrap();

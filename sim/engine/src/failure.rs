@@ -12,10 +12,10 @@ use zipnet_scenarios_format::scenario::Expectation;
 #[cfg(test)]
 pub(crate) use self::causes::STALL_NOTES;
 pub(crate) use self::causes::{StallCauses, lasting_cause_candidates, main_cause};
-pub(crate) use self::timeline::Timeline;
+pub(crate) use self::timeline::{Past, Timeline};
 use crate::cluster::Cluster;
 use crate::leftovers::{self, Note, Survey};
-use crate::site::cast::NodeId;
+use crate::site::cast::{Cast, NodeId};
 use crate::site::{Breach, Ended, Refusal, Site, Stop};
 use crate::state::{Machines, Progress};
 
@@ -125,6 +125,29 @@ impl<'r, S: Site> Failures<'r, S> {
         self.at_line(self.progress.verb_line(), Verdict::Violated, node, detail)
     }
 
+    /// The current check has looked back, and found something that must not have happened. The text explains that time
+    /// instead of the present, and the failure's related event is where it began.
+    pub(crate) fn violated_earlier(&self, node: Option<NodeId>, summary: String, past: Past) -> EarlyEnd {
+        let cast = self.cluster.cast();
+        let causes = match past {
+            Past::Event(_) => StallCauses::new(),
+            Past::Pause { from, to } => {
+                causes::logged_between(self.cluster.observed(), from, to.unwrap_or(self.cluster.now()))
+            }
+        };
+        let timeline = self.timeline.lines_around(cast, past);
+        let detail = summary + &self.leftovers() + &with_causes(cast, &timeline, causes);
+
+        let beginning = self.cluster.site().first_line_since(past.began()).map(|line| Related {
+            event: line.event,
+            at_s: Seconds::from_nanos(line.at.0),
+            node: cast.name(line.node).to_owned(),
+            text: "the failure begins here".to_owned(),
+        });
+        let finding = self.of_step(Verdict::Violated, node, detail).at_line(self.progress.verb_line());
+        Finding { events: Vec::from_iter(beginning), ..finding }.into()
+    }
+
     /// The current verb could not do its work.
     pub(crate) fn not_converged(&self, node: Option<NodeId>, detail: String) -> EarlyEnd {
         self.at_line(self.progress.verb_line(), Verdict::NotConverged, node, detail)
@@ -190,14 +213,9 @@ impl<'r, S: Site> Failures<'r, S> {
         let reports = causes::specific_reports(self.cluster).await;
         let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
 
-        // The most specific cause stands before the timeline, and the others after it.
         let survey = self.survey();
-        let mut causes =
-            causes::ranked(self.cluster.cast(), reports.causes).into_iter().map(|line| format!("\n{line}"));
         detail += &differences(&survey, &reports.aggregators);
-        detail.extend(causes.next());
-        detail += &self.timeline();
-        detail.extend(causes);
+        detail += &with_causes(self.cluster.cast(), &self.timeline(), reports.causes);
 
         // A wrong setting and a setting that never took effect are different mistakes.
         if self.cluster.cast().all().any(|(node, _)| survey.has_stale_settings(node)) {
@@ -276,15 +294,25 @@ impl<'r, S: Site> Failures<'r, S> {
 
     /// The leftovers, and then the timeline. Each line has a line end before it.
     fn context(&self) -> String {
+        self.leftovers() + &self.timeline()
+    }
+
+    fn leftovers(&self) -> String {
         let survey = self.survey();
-        Note::lines(leftovers::unfinished(&survey))
-            + &differences(&survey, &BTreeMap::new())
-            + &self.timeline()
+        Note::lines(leftovers::unfinished(&survey)) + &differences(&survey, &BTreeMap::new())
     }
 
     fn survey(&self) -> Survey<'r> {
         Survey::new(self.cluster, self.progress, self.machines)
     }
+}
+
+/// The most specific cause, the timeline, and then the other causes. Each line has a line end before it.
+fn with_causes(cast: &Cast, timeline: &str, causes: StallCauses) -> String {
+    let mut causes = causes::ranked(cast, causes).into_iter().map(|line| format!("\n{line}"));
+    let mut text = causes.next().unwrap_or_default() + timeline;
+    text.extend(causes);
+    text
 }
 
 /// Inconsistencies, and the table of what the nodes use if it shows any.

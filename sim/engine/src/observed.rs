@@ -7,7 +7,7 @@ use zipnet_core::machine::Outcome;
 use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
-use zipnet_facts::{Fact, Farewell, Level};
+use zipnet_facts::{Fact, Farewell, Level, Stall};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::words::Since;
 use zipnet_sim_world::util::count;
@@ -33,6 +33,8 @@ pub(crate) struct ObservedState {
     sequence: u64,
     rounds: Rounds,
     refusals: Refusals,
+    /// The stall causes that nodes have logged, oldest first.
+    stall_causes: Vec<LoggedCause>,
     /// The deployment, group and term of each election that a server has won.
     elections: BTreeSet<(usize, Option<GroupId>, u64)>,
     /// The latest leader of each deployment.
@@ -54,6 +56,14 @@ pub(crate) struct Mark {
     lines: Vec<LineCounts>,
     /// By deployment: how many rounds had been finalized.
     rounds: LiteMap<usize, usize>,
+}
+
+/// A cause in a node's `stalled` line.
+#[derive(Debug)]
+pub(crate) struct LoggedCause {
+    pub(crate) at: Time,
+    pub(crate) node: NodeId,
+    pub(crate) stall: Stall,
 }
 
 /// The retirement of a server, as the log records it.
@@ -112,6 +122,10 @@ impl ObservedState {
 
     pub(crate) const fn refusals(&self) -> &Refusals {
         &self.refusals
+    }
+
+    pub(crate) fn stall_causes(&self) -> &[LoggedCause] {
+        &self.stall_causes
     }
 
     /// Marks the current point in the run.
@@ -215,7 +229,7 @@ impl ObservedState {
 
     pub(crate) fn record_report(&mut self, node: NodeId, now: Time, report: Told) {
         self.sequence += 1;
-        self.nodes[node].log_mut().count_line(&report, self.sequence);
+        self.nodes[node].log_mut().count_line(&report, self.sequence, now);
 
         if let Some(fact) = report.fact() {
             // Reports of writes and applied entries matter only to the properties.
@@ -245,6 +259,10 @@ impl ObservedState {
         self.rounds.apply(&self.nodes[node], self.sequence, now, fact);
         self.apply_to_committee(node, fact);
         self.apply_to_refusals(node, fact);
+        if let Fact::Stalled { causes } = fact {
+            let logged = causes.iter().map(|stall| LoggedCause { at: now, node, stall: stall.clone() });
+            self.stall_causes.extend(logged);
+        }
     }
 
     fn apply_to_committee(&mut self, node: NodeId, fact: &Fact) {

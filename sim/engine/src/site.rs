@@ -83,6 +83,11 @@ pub trait Site {
     /// The number of events so far; a run has a limit.
     fn events(&self) -> u64;
 
+    /// The first log line of any node at or after a moment. `None` where events have no numbers.
+    fn first_line_since(&self, _: Time) -> Option<LinePlace> {
+        None
+    }
+
     /// Writes something into the record of the run.
     fn note(&self, text: &str);
 
@@ -446,6 +451,17 @@ pub enum Heard {
         /// A graceful shutdown had been requested.
         asked: bool,
     },
+}
+
+/// Where a node's log line is in the record of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LinePlace {
+    /// The number of its event.
+    pub event: u64,
+    /// When it was logged.
+    pub at: Time,
+    /// The node that logged it.
+    pub node: NodeId,
 }
 
 /// A node's report.

@@ -14,7 +14,7 @@ use zipnet_core::machine::Report;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
-use zipnet_facts::Fact;
+use zipnet_facts::{Fact, Level};
 use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::status;
@@ -24,8 +24,8 @@ use zipnet_reports_format::PreviousRelease;
 use zipnet_reports_format::effect::{Effect, Unlogged};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Property, Word as _};
-use zipnet_sim_engine::site::Breach;
 use zipnet_sim_engine::site::cast::NodeId;
+use zipnet_sim_engine::site::{Breach, LinePlace};
 use zipnet_sim_world::chain::{Kind, NodeIndex, Recorder, View};
 use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::runtime::{current_node, now};
@@ -75,6 +75,8 @@ struct State {
     reads_disks: bool,
     nodes: Vec<Known>,
     told: Vec<(NodeId, Time, Fact)>,
+    /// The first log line of each moment that has one, oldest first.
+    lines: Vec<LinePlace>,
     /// The round keys that were generated, by owner.
     announced: BTreeMap<PeerId, BTreeSet<PublicKey>>,
     last_rounds: BTreeMap<LogId, Round>,
@@ -107,6 +109,7 @@ impl Collector {
             reads_disks: true,
             nodes: Vec::new(),
             told: Vec::new(),
+            lines: Vec::new(),
             announced: BTreeMap::new(),
             last_rounds: BTreeMap::new(),
             breach: None,
@@ -336,6 +339,12 @@ impl Collector {
         }
     }
 
+    /// The first log line at or after a moment.
+    pub(super) fn first_line_since(&self, at: Time) -> Option<LinePlace> {
+        let lines = &self.state().lines;
+        lines.get(lines.partition_point(|line| line.at < at)).copied()
+    }
+
     /// Resolves when a property is broken.
     pub(super) async fn broken(&self) {
         poll_fn(|context| {
@@ -431,6 +440,10 @@ impl State {
             known.newest = vec![end.previous, end.record];
             let last = self.last_rounds.entry(end.log).or_default();
             *last = end.round.max(*last);
+        }
+        let is_logged = fact.as_ref().is_some_and(|fact| fact.level() != Level::Trace);
+        if is_logged && self.lines.last().is_none_or(|last| last.at < now) {
+            self.lines.push(LinePlace { event: self.recorder.events().saturating_sub(1), at: now, node });
         }
         let (before, after) = (supplement.and_then(opened_repeat), supplement.and_then(beyond_facts));
         for seen in before.into_iter().chain(fact.iter().map(Seen::Fact)).chain(after) {

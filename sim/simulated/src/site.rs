@@ -22,8 +22,8 @@ use zipnet_scenarios_format::words::{self, Apply, Deviation, DiskFate, Metric, W
 use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId, instance_of};
 use zipnet_sim_engine::site::wires::Paths;
 use zipnet_sim_engine::site::{
-    Ended, Foreseen, Heard, Judged, Later, NodeFault, Order, Outcome, PlatformChange, Refusal, Retired, Site,
-    Started, Stop, Submission, Told, Upgrade,
+    Ended, Foreseen, Heard, Judged, Later, LinePlace, NodeFault, Order, Outcome, PlatformChange, Refusal,
+    Retired, Site, Started, Stop, Submission, Told, Upgrade,
 };
 use zipnet_sim_world::chain::View;
 use zipnet_sim_world::disk::{Crash, DiskImage, Trouble};
@@ -114,6 +114,10 @@ impl Site for Machines {
 
     fn events(&self) -> u64 {
         self.simulation.recorder().events()
+    }
+
+    fn first_line_since(&self, at: Time) -> Option<LinePlace> {
+        self.collector.first_line_since(at)
     }
 
     fn note(&self, text: &str) {

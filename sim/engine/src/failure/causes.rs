@@ -1,14 +1,15 @@
-//! The stall causes that the running nodes report.
+//! The stall causes that the running nodes report, or that nodes logged earlier.
 
 use std::collections::BTreeMap;
 
+use zipnet_core::types::time::Time;
 use zipnet_facts::{Refusal, variable};
 use zipnet_reports_format::words::printable;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Deployment;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, MAIN};
 use crate::observed::ObservedState;
 use crate::site::Site;
 use crate::site::cast::{Cast, NodeId};
@@ -89,6 +90,19 @@ pub(crate) async fn lasting_cause_candidates<S: Site>(
 
 pub(super) async fn specific_reports<S: Site>(cluster: &Cluster<S>) -> StatusReports {
     ask_nodes(cluster, &UNSPECIFIC).await
+}
+
+/// The specific causes that the main deployment's nodes logged between two moments.
+pub(super) fn logged_between(observed: &ObservedState, from: Time, to: Time) -> StallCauses {
+    let mut reports = StatusReports::default();
+    for logged in observed.stall_causes() {
+        let name = &*logged.stall.cause;
+        let is_meant = (from..=to).contains(&logged.at) && observed.node(logged.node).home() == MAIN;
+        if is_meant && !UNSPECIFIC.contains(&name) {
+            reports.add(logged.node, name, logged.stall.text.clone());
+        }
+    }
+    reports.causes
 }
 
 /// A line for each cause, the most specific first.

@@ -1,4 +1,5 @@
-//! What steps and faults have done, of which a failure lists the part around the last finalized round.
+//! What steps and faults have done, of which a failure lists the part around the last finalized round, or around the
+//! earlier time at which it happened.
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::variable;
@@ -14,6 +15,15 @@ use crate::site::cast::{Cast, NodeId};
 /// How many actions are listed from before the last finalized round, and from after it.
 const EARLIER_MAX: usize = 4;
 const LATER_MAX: usize = 8;
+
+/// When a failure happened that a check has found by looking back.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Past {
+    /// A node did something that it should not have done.
+    Event(Time),
+    /// No round was finalized. `to` is `None` if that still holds.
+    Pause { from: Time, to: Option<Time> },
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct Timeline {
@@ -42,6 +52,14 @@ enum Persistence {
     Lasting,
     /// It lasts until a step heals the network.
     UntilHealed,
+}
+
+impl Past {
+    pub(super) const fn began(self) -> Time {
+        match self {
+            Self::Event(at) | Self::Pause { from: at, .. } => at,
+        }
+    }
 }
 
 impl Timeline {
@@ -78,9 +96,28 @@ impl Timeline {
         let split = last_round.map_or(0, |last| self.entries.partition_point(|entry| entry.at < last.at));
         let (earlier, later) = self.entries.split_at(split);
 
-        let mut text = earlier_lines(cast, earlier);
+        let mut text = earlier_lines(cast, earlier, 0);
         text.extend(last_round.map(round_line));
         text + &later_lines(cast, later)
+    }
+
+    /// The actions that led to a past failure. Those after it are left out. Each line has a line end before it.
+    pub(super) fn lines_around(&self, cast: &Cast, past: Past) -> String {
+        let split = self.entries.partition_point(|entry| entry.at < past.began());
+        let (earlier, later) = self.entries.split_at(split);
+
+        // The current state no longer shows what was stopped or cut off then, so transient actions matter too.
+        let mut text = earlier_lines(cast, earlier, EARLIER_MAX);
+        match past {
+            Past::Event(at) => text += &line(at, "what the check has found happens"),
+            Past::Pause { from, to } => {
+                let during = later.partition_point(|entry| to.is_none_or(|to| entry.at < to));
+                text += &line(from, "the pause begins");
+                text += &later_lines(cast, &later[..during]);
+                text.extend(to.map(|to| line(to, "the next round is finalized")));
+            }
+        }
+        text
     }
 
     fn heal(&mut self) {
@@ -117,13 +154,16 @@ impl Persistence {
     }
 }
 
-/// The newest lasting actions. The iterations of a loop share a line.
-fn earlier_lines(cast: &Cast, entries: &[Entry]) -> String {
+/// The newest lasting actions, and then the `recent` last ones of any kind. The iterations of a loop share a line.
+fn earlier_lines(cast: &Cast, entries: &[Entry], recent: usize) -> String {
+    let (entries, recent) = entries.split_at(entries.len().saturating_sub(recent));
     let lasting = Vec::from_iter(entries.iter().filter(|entry| entry.persistence != Persistence::Transient));
     let groups =
         Vec::from_iter(lasting.chunk_by(|one, next| one.loop_node.is_some() && one.text == next.text));
     let newest = &groups[groups.len().saturating_sub(EARLIER_MAX)..];
-    newest.iter().map(|group| action_line(cast, group)).collect()
+
+    let recent = recent.iter().map(|entry| action_line(cast, &[entry]));
+    newest.iter().map(|group| action_line(cast, group)).chain(recent).collect()
 }
 
 /// Lasting actions matter most. Of the others, this keeps the first, which stopped the rounds, and the last, which did not

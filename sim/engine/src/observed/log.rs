@@ -15,20 +15,33 @@ pub(crate) struct NodeLog {
     counts: LineCounts,
     /// The value of `counts` at the latest start.
     counts_at_start: LineCounts,
-    /// The sequence number of the first line of each event since the latest start.
-    first: BTreeMap<Cow<'static, str>, u64>,
+    /// The first line of each event since the latest start.
+    first: BTreeMap<Cow<'static, str>, FirstLine>,
     /// The name of the newest fact of the latest process.
     last_fact: Option<&'static str>,
     newest: VecDeque<(Time, Told)>,
 }
 
-/// By the `event` field: how many lines were printed.
+/// When an event was first printed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FirstLine {
+    pub(crate) sequence: u64,
+    pub(crate) at: Time,
+}
+
+/// By the `event` field: the lines that were printed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct LineCounts(BTreeMap<Cow<'static, str>, u64>);
+pub(super) struct LineCounts(BTreeMap<Cow<'static, str>, Printed>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Printed {
+    count: u64,
+    last_at: Time,
+}
 
 impl LineCounts {
     pub(super) fn get(&self, event: &str) -> u64 {
-        self.0.get(event).copied().unwrap_or(0)
+        self.0.get(event).map_or(0, |printed| printed.count)
     }
 }
 
@@ -42,9 +55,14 @@ impl NodeLog {
         self.count(event).saturating_sub(self.counts_at_start.get(event))
     }
 
-    /// The sequence number of the first line with this event since the latest start.
-    pub(crate) fn first(&self, event: &str) -> Option<u64> {
+    /// The first line with this event since the latest start.
+    pub(crate) fn first(&self, event: &str) -> Option<FirstLine> {
         self.first.get(event).copied()
+    }
+
+    /// When this event was last printed.
+    pub(crate) fn last_at(&self, event: &str) -> Option<Time> {
+        self.counts.0.get(event).map(|printed| printed.last_at)
     }
 
     /// The newest lines, oldest first.
@@ -69,10 +87,12 @@ impl NodeLog {
         self.counts_at_start.clone_from(&self.counts);
     }
 
-    pub(super) fn count_line(&mut self, line: &Told, sequence: u64) {
+    pub(super) fn count_line(&mut self, line: &Told, sequence: u64, at: Time) {
         let Some(event) = line.name() else { return };
-        *self.counts.0.entry(event.clone()).or_default() += 1;
-        self.first.entry(event).or_insert(sequence);
+        let printed = self.counts.0.entry(event.clone()).or_default();
+        printed.count += 1;
+        printed.last_at = at;
+        self.first.entry(event).or_insert(FirstLine { sequence, at });
     }
 
     pub(super) fn keep_line(&mut self, now: Time, line: Told) {

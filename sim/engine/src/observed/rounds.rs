@@ -32,6 +32,7 @@ pub(crate) struct Rounds {
 #[derive(Clone, Debug)]
 pub(crate) struct OpenedRound {
     pub(crate) sequence: u64,
+    pub(crate) at: Time,
     pub(crate) home: usize,
     pub(crate) log: LogId,
     pub(crate) round: Round,
@@ -104,6 +105,7 @@ impl Rounds {
                 self.open.insert(home, *header);
                 self.opened.push(OpenedRound {
                     sequence,
+                    at: now,
                     home,
                     log: *log,
                     round: *round,

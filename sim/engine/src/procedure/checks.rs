@@ -11,9 +11,9 @@ use zipnet_scenarios_format::words::{Cause, Foretold, LogEvent, Plan, Word as _}
 use zipnet_sim_world::util::count;
 
 use self::ids::EarlierIds;
-use self::result::{CheckResult, check_each, expect_equal};
+use self::result::{CheckResult, Violation, check_each, expect_equal};
 use crate::cluster::{Cluster, MAIN};
-use crate::failure::StepResult;
+use crate::failure::{Past, StepResult};
 use crate::observed::ObservedNode;
 use crate::queries;
 use crate::run::Run;
@@ -122,10 +122,10 @@ impl Checks {
                 rounds::roster(&run.cluster, count.map(|count| count.get()), &includes, &excludes).into()
             }
 
-            Check::NoRoundFinalized {} => rounds::none_finalized(cluster, mark).into(),
-            Check::RoundNumbersContinue {} => rounds::numbers_continue(cluster, mark).into(),
+            Check::NoRoundFinalized {} => looking_back(run, rounds::none_finalized(cluster, mark))?,
+            Check::RoundNumbersContinue {} => looking_back(run, rounds::numbers_continue(cluster, mark))?,
             Check::RoundsWentOn { since: StepId(since), gap } => {
-                rounds::went_on(cluster, run.progress.first_start_of(since), *gap).into()
+                looking_back(run, rounds::went_on(cluster, run.progress.first_start_of(since), *gap))?
             }
 
             Check::LogEvent { event, at_least, since, .. } => {
@@ -136,14 +136,12 @@ impl Checks {
                     }
                 })
             }
-            Check::NoLogEvent { event, since, .. } => check_each(cluster, nodes, |node| {
-                match cluster.observed().count_lines(node, event.name(), *since, mark) {
-                    0 => Ok(()),
-                    lines => Err(format!("printed {event} {lines} times")),
-                }
-            }),
+            Check::NoLogEvent { event, since, .. } => looking_back_at(run, nodes, |node| {
+                let lines = cluster.observed().count_lines(node, event.name(), *since, mark);
+                no_log_event(cluster.node(node), *event, lines)
+            })?,
             Check::LogOrder { events, .. } => {
-                check_each(cluster, nodes, |node| log_order(cluster.node(node), events))
+                looking_back_at(run, nodes, |node| log_order(cluster.node(node), events))?
             }
             Check::Refused { reason, .. } => check_each(cluster, nodes, |node| {
                 let is_refused = queries::is_refused(cluster, node, *reason, mark);
@@ -244,17 +242,48 @@ async fn announced_departure<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId]) ->
     }))
 }
 
-fn log_order(node: &ObservedNode, events: &[LogEvent]) -> CheckResult {
+fn no_log_event(node: &ObservedNode, event: LogEvent, lines: u64) -> Result<(), Violation> {
+    match node.log().last_at(event.name()) {
+        Some(at) if lines > 0 => {
+            Err(Violation::at(Past::Event(at), format!("printed {event} {lines} times")))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn log_order(node: &ObservedNode, events: &[LogEvent]) -> Result<(), Violation> {
     let mut previous = 0;
     for event in events {
-        let first =
-            node.log().first(event.name()).ok_or_else(|| format!("did not print {event} since its start"))?;
-        if first < previous {
-            return Err(format!("printed {event} too early"));
+        let Some(first) = node.log().first(event.name()) else {
+            return Err(Violation::missing(&format!("did not print {event} since its start")));
+        };
+        if first.sequence < previous {
+            return Err(Violation::at(Past::Event(first.at), format!("printed {event} too early")));
         }
-        previous = first;
+        previous = first.sequence;
     }
     Ok(())
+}
+
+/// Ends the run for a violation that has a time, so that the failure explains that time.
+fn looking_back<S: Site>(run: &Run<'_, S>, result: Result<(), Violation>) -> StepResult<Judged> {
+    match result {
+        Ok(()) => Ok(Judged::Holds),
+        Err(Violation { node, how, past: None }) => Ok(Judged::Fails { node, how }),
+        Err(Violation { node, how, past: Some(past) }) => {
+            Err(run.failures().violated_earlier(node, format!("{}: {how}", run.progress.verb()), past))
+        }
+    }
+}
+
+/// The same for each of several nodes.
+fn looking_back_at<S: Site>(
+    run: &Run<'_, S>,
+    nodes: &[NodeId],
+    check: impl Fn(NodeId) -> Result<(), Violation>,
+) -> StepResult<Judged> {
+    let check = |node: &NodeId| check(*node).map_err(|violation| violation.of_node(&run.cluster, *node));
+    looking_back(run, nodes.iter().try_for_each(check))
 }
 
 // The next three ask every node, also after one has failed. The first failure is the result.
