@@ -1,4 +1,5 @@
-//! The recommended configuration, in which nodes get the settings that `zipnet init` writes.
+//! The recommended configuration, in which nodes get what `zipnet deployment create` writes when a majority of the
+//! operators is required.
 
 use std::collections::BTreeSet;
 
@@ -100,7 +101,7 @@ impl Scenario {
 
     fn recommended_value(&self, deployment: &Deployment, variable: &Variable) -> Option<String> {
         let listed = self.listed(deployment);
-        // As with `zipnet init --max-absent`, the fixed floor leaves room for the absent clients.
+        // As with `zipnet deployment create --max-absent`, the fixed floor leaves room for the absent clients.
         if variable.name == MIN_PARTICIPANTS
             && self.keeps(MAX_ABSENT)
             && let Some(Ok(max_absent)) = deployment.env_of(Role::Server).get(MAX_ABSENT).map(str::parse)

@@ -50,7 +50,8 @@ pub struct Scenario {
     pub deployments: Vec<Deployment>,
     /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
     pub hardened: bool,
-    /// If set, the scenario is hardened, and nodes also get the values that `zipnet init` writes. See [`Self::deployed`].
+    /// If set, the scenario is hardened, and nodes also get the values that `zipnet deployment create` writes. See
+    /// [`Self::deployed`].
     pub recommended: Option<Recommended>,
     /// How many initial servers each of the first operators of the main deployment has. Every other one has its own operator.
     pub operators: Vec<u64>,

@@ -29,7 +29,7 @@ pub(super) struct SelectFlags {
     /// unambiguous suffix of its name such as cold-start. The suite faults includes the canaries without their defects.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
     builtin: Vec<String>,
-    /// Use the settings that `zipnet init` writes, and the message forms of real clients.
+    /// Use what `zipnet deployment create` writes when a majority of the operators is required.
     ///
     /// They replace weaker settings in a file's topology. Other commands take the PATH recommended:FILE.
     #[arg(long)]

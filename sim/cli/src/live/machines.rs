@@ -105,7 +105,10 @@ impl<'a> Machines<'a> {
         logs: &Path,
         interrupt: &'a Interrupt,
     ) -> io::Result<Self> {
-        let cast = Cast::new(scenario, random.fork("secrets"));
+        let mut cast = Cast::new(scenario, random.fork("secrets"));
+        if !binaries.reads_client_settings() {
+            cast.omit_client_settings();
+        }
         // Readers take the network indices after all nodes.
         let proxy =
             NetworkProxy::start(cast.len() + scenario.deployments.len(), wires::model(scenario), random)?;

@@ -54,8 +54,11 @@ pub(super) struct Hardening {
     /// The identities that the allow-lists start with, each with its node. A second one is a spare for the node's next
     /// `identity = "fresh"`.
     prepared: Vec<(NodeId, PeerId)>,
-    /// Whether lists, bootstrap peers and the descriptor are exactly those that `zipnet init` writes.
+    /// Whether lists, bootstrap peers and the descriptor are those of the recommended configuration.
+    /// `sim/tests/recommended.rs` compares them with what `zipnet deployment create` writes.
     is_recommended: bool,
+    /// Whether descriptors carry the settings that clients share.
+    has_client_settings: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
@@ -89,6 +92,7 @@ impl Cast {
     pub(super) fn harden(&mut self, scenario: &Scenario) {
         let mut hardening = Hardening {
             is_recommended: scenario.recommended.is_some(),
+            has_client_settings: scenario.recommended.is_some(),
             floors: scenario.deployed_floors(),
             exact_lists: scenario.exact_lists,
             ..Hardening::default()
@@ -154,6 +158,13 @@ impl Cast {
 
     fn is_recommended(&self) -> bool {
         self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
+    }
+
+    /// Writes descriptors as `--client-settings false` does, for a release that cannot read those settings.
+    pub fn omit_client_settings(&mut self) {
+        if let Some(hardening) = &mut self.hardening {
+            hardening.has_client_settings = false;
+        }
     }
 
     /// The other servers that a node's instance was founded with. `None` outside the recommended configuration.
@@ -230,9 +241,32 @@ impl Cast {
             min_participants,
             min_servers: Some(min_servers).filter(|floor| *floor > 0),
             attestation: None,
-            archives: Vec::new(),
-            client_settings: ClientSettings::default(),
+            archives: self.archive_urls(home),
+            client_settings: self.client_settings(home),
         }
+    }
+
+    /// Only a recommended descriptor names its archives. No simulated reader uses the URLs.
+    fn archive_urls(&self, home: usize) -> Vec<String> {
+        let clients = self.of_role(home, Role::Client);
+        let archives = clients.filter(|node| self.is_recommended() && self.is_archive(*node));
+        archives.map(|node| format!("https://{}.invalid", self.name(node))).collect()
+    }
+
+    /// The values with which a deployment's clients start, if descriptors carry them.
+    fn client_settings(&self, home: usize) -> ClientSettings {
+        let mut settings = ClientSettings::default();
+        if self.hardening.as_ref().is_none_or(|hardening| !hardening.has_client_settings) {
+            return settings;
+        }
+
+        let env = self.deployments[home].env_of(Role::Client);
+        for variable in ClientSettings::variables() {
+            let own = env.get(variable.name).filter(|value| !value.is_empty());
+            // The clients themselves refuse an invalid value.
+            drop(settings.set(variable.name, own.or(variable.default()).unwrap_or_default()));
+        }
+        settings
     }
 
     /// The operator, server and participant floors in the descriptor that a node was given last, and its operators.
@@ -487,10 +521,7 @@ impl Cast {
         servers: &[(NodeId, PeerId)],
         address: &dyn Fn(NodeId) -> String,
     ) -> Statement {
-        let named =
-            self.hardening.as_ref().filter(|_| sequence > 1).and_then(|it| it.aggregators.get(&operator));
-        let founders = || self.founders(self.get(operator).home, Role::Aggregator).collect();
-        let hinted = named.cloned().unwrap_or_else(founders).into_iter().chain(servers.iter().copied());
+        let hinted = self.stated_aggregators(operator, sequence).into_iter().chain(servers.iter().copied());
         let declaration = Declaration {
             instance: instance_of(self.deployment(operator)),
             sequence,
@@ -504,6 +535,20 @@ impl Cast {
                 .collect(),
         };
         declaration.sign(&self.operator_key(operator))
+    }
+
+    /// The aggregators whose addresses a statement gives.
+    fn stated_aggregators(&self, operator: NodeId, sequence: u64) -> Vec<(NodeId, PeerId)> {
+        let founders = || self.founders(self.get(operator).home, Role::Aggregator).collect();
+        if sequence > 1 {
+            let named = self.hardening.as_ref().and_then(|hardening| hardening.aggregators.get(&operator));
+            named.cloned().unwrap_or_else(founders)
+        } else if self.is_recommended() {
+            // An operator signs its request before it knows any other node.
+            Vec::new()
+        } else {
+            founders()
+        }
     }
 }
 
