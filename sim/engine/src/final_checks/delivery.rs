@@ -1,6 +1,7 @@
 //! Checks that each instance delivers a new message after the procedure.
 
 use core::time::Duration;
+use std::collections::VecDeque;
 
 use zipnet_core::machine::Outcome;
 use zipnet_reports_format::Verdict;
@@ -13,7 +14,7 @@ use super::timeout::Timeout;
 use crate::cluster::{Cluster, MAIN};
 use crate::failure::{Finding, StepResult, main_cause};
 use crate::leftovers::Note;
-use crate::observed::Totals;
+use crate::observed::{ObservedState, Totals};
 use crate::run::Run;
 use crate::site::cast::NodeId;
 use crate::site::{Site, Submission};
@@ -22,8 +23,6 @@ use crate::state::SubmittedMessage;
 const NAME: &str = "ends-healthy";
 const SENTENCE: &str = "When the procedure and its faults are over, the instance delivers a new message.";
 
-/// A message has this time to land before another client is given one as well.
-const ATTEMPT: Timeout = Timeout::new(10, 3);
 /// An instance has this time to deliver a message. It covers an election, a failover and the longest pause between dials.
 const DELIVERY: Timeout = Timeout::new(120, 40);
 
@@ -96,32 +95,20 @@ async fn why_undelivered<S: Site>(run: &mut Run<'_, S>, home: usize) -> StepResu
     Ok(Some(format!("{instance} delivered no new message in the {within} after the procedure")))
 }
 
-/// Gives messages to these clients in turn, until one lands.
+/// Gives each of these clients a message, and waits until one lands.
 async fn delivers<S: Site>(run: &mut Run<'_, S>, clients: &[NodeId], within: Duration) -> StepResult<bool> {
-    let attempt = ATTEMPT.duration(run.cluster.cast());
-    let mut next_attempt = run.now();
     let mut deadline = run.now().after(within);
     let mut accounted = OutcomeCounts::of(&run.cluster, clients);
-    let mut turns = clients.iter().copied().cycle();
-    // The messages of this check that have no outcome yet.
-    let mut probes = Vec::<SubmittedMessage>::new();
+    let mut probes = Probes::new(clients);
 
     while run.now() < deadline {
-        let outcome = |probe: &SubmittedMessage| probe.outcome(run.cluster.observed());
-        if probes.iter().any(|probe| outcome(probe) == Some(Outcome::Landed)) {
+        let outcomes = probes.take_outcomes(run.cluster.observed());
+        if outcomes.contains(&Outcome::Landed) {
             return Ok(true);
         }
-        let has_last_failed = probes.last().is_some_and(|probe| outcome(probe).is_some());
-        accounted.collided += probes.iter().filter(|probe| outcome(probe) == Some(Outcome::Collided)).count();
-        probes.retain(|probe| outcome(probe).is_none());
+        accounted.collided += outcomes.iter().filter(|outcome| **outcome == Outcome::Collided).count();
 
-        if has_last_failed || run.now() >= next_attempt {
-            next_attempt = run.now().after(attempt);
-            let is_free = |client: &NodeId| probes.iter().all(|probe| probe.client() != *client);
-            if let Some(client) = turns.by_ref().take(clients.len()).find(is_free) {
-                probes.extend(submit(run, client).await);
-            }
-        }
+        probes.submit(run).await;
         run.wait_briefly().await?;
 
         // A message waits behind those that workloads have queued, and with few slots all of those may collide. One
@@ -135,6 +122,50 @@ async fn delivers<S: Site>(run: &mut Run<'_, S>, clients: &[NodeId], within: Dur
         }
     }
     Ok(false)
+}
+
+/// The messages of this check.
+struct Probes {
+    /// The clients that have not accepted one yet.
+    unserved: Vec<NodeId>,
+    /// The messages that have no outcome yet.
+    waiting: Vec<SubmittedMessage>,
+    /// The clients whose last message has failed.
+    failed: VecDeque<NodeId>,
+    /// The client that was given a further message last.
+    retrying: Option<NodeId>,
+}
+
+impl Probes {
+    fn new(clients: &[NodeId]) -> Self {
+        Self { unserved: clients.to_vec(), waiting: Vec::new(), failed: VecDeque::new(), retrying: None }
+    }
+
+    fn take_outcomes(&mut self, observed: &ObservedState) -> Vec<Outcome> {
+        let mut outcomes = Vec::new();
+        self.waiting.retain(|probe| {
+            let Some(outcome) = probe.outcome(observed) else { return true };
+            outcomes.push(outcome);
+            self.failed.push_back(probe.client());
+            false
+        });
+        outcomes
+    }
+
+    /// Only one client at a time tries again, because messages that have collided could otherwise do so forever.
+    async fn submit<S: Site>(&mut self, run: &mut Run<'_, S>) {
+        if self.waiting.iter().all(|probe| Some(probe.client()) != self.retrying) {
+            self.retrying = self.failed.pop_front();
+            self.unserved.extend(self.retrying);
+        }
+
+        for client in core::mem::take(&mut self.unserved) {
+            match submit(run, client).await {
+                Some(probe) => self.waiting.push(probe),
+                None => self.unserved.push(client),
+            }
+        }
+    }
 }
 
 async fn submit<S: Site>(run: &mut Run<'_, S>, client: NodeId) -> Option<SubmittedMessage> {
