@@ -52,6 +52,17 @@ fn assert_effects(name: &str, topology: &str, table: &str, tables: &str) -> Stri
 }
 
 #[test]
+fn a_complete_scenario_withdraws_only_refusals_that_it_has_made() {
+    let table = "
+until.rounds-finalized = { count = 1 }
+do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # client-1 was not refused
+do.refuse = { node = 'server-1', client = 'client-1' }
+do.refuse = { node = 'server-1', client = 'client-1', withdraw = true }
+do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # warning: client-1 was not refused";
+    assert_effects("withdrawal", "", table, "[strict]\ncomplete = true\n");
+}
+
+#[test]
 fn steps_say_why_they_did_nothing() {
     let table = "
 until.rounds-finalized = { count = 1 }

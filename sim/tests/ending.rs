@@ -175,6 +175,100 @@ fn half_done_changes_are_named() {
     has_all(&run("half-done", step, &["--strict"]).exits(6).out, &mistakes);
 }
 
+/// Runs these steps, one on each line, with two aggregators and a fourth client that is down. Returns the warnings.
+fn warnings_of(name: &str, steps: &str, tables: &str) -> String {
+    let path = scratch("ending").join(name).with_extension("toml");
+    let head =
+        HEAD.replace("aggregators = 1\nclients = 3", "aggregators = 2\nclients = 4\ndown = 'client-4'");
+    let actions = Vec::from_iter(steps.trim().lines().map(|action| format!("{{ {action} }}"))).join(", ");
+    fs::write(&path, format!("{head}do = [{actions}]\n{tables}\n")).unwrap();
+
+    let flags = ["--seed=0", "--check-determinism=0", "--format=json"];
+    let said = Said::of(simulator().arg("run").arg(path).args(flags)).exits(0);
+    json_runs(&said.out)[0]["warnings"].to_string()
+}
+
+#[test]
+fn an_edit_that_no_step_makes_is_named() {
+    let renew = "stop = { node = 'aggregator-1' }\nstart = { node = 'aggregator-1', identity = 'fresh' }";
+    let list = "set-env = { node = 'server:all', env = { ZIPNET_AGGREGATOR = 'aggregator-1,aggregator-2' } }";
+    let move_first =
+        "stop = { node = 'server-1' }\nchange-address = { node = 'server-1' }\nstart = { node = 'server-1' }";
+    let bootstrap = "set-env = { node = ['server:all', 'aggregator:all', 'client:all'], env = { ZIPNET_BOOTSTRAP = 'server-1' } }";
+    let admit = "allow-clients = { node = ['server:all', 'aggregator:all'], clients = 'client:all' }";
+    let join = "start = { node = 'client-4' }";
+    for (name, tables, [before, edit, after], expected) in [
+        (
+            "identity",
+            "[hardened]",
+            [renew, list, "restart = { node = 'server:all' }"],
+            "ZIPNET_AGGREGATOR on server-1, server-2, server-3 needs the new identity of aggregator-1",
+        ),
+        (
+            "address",
+            "",
+            [move_first, bootstrap, join],
+            "ZIPNET_BOOTSTRAP on server-2, server-3, aggregator-1 and",
+        ),
+        (
+            "newcomer",
+            "[hardened]",
+            ["wait = { for = '1s' }", admit, join],
+            "had client-4 before any step admitted it",
+        ),
+    ] {
+        has(&warnings_of(name, &format!("{before}\n{after}"), tables), expected);
+        assert_eq!(warnings_of(name, &format!("{before}\n{edit}\n{after}"), tables), "{}", "{name}");
+    }
+
+    let too_late = format!("{renew}\nrestart = {{ node = 'server:all' }}\n{list}");
+    has(&warnings_of("too-late", &too_late, "[hardened]"), "needs the new identity of aggregator-1");
+}
+
+#[test]
+fn the_end_is_compared_with_the_start() {
+    let steps = "
+set-env = { node = 'server:all', env = { ZIPNET_KEY_LIFETIME = '10m' } }
+set-env = { node = 'client:all', env = { ZIPNET_CADENCE = '2' } }
+set-descriptor = { node = ['server:all', 'aggregator:all', 'client:all'], min_operators = 1 }
+allow-clients = { node = ['server:all', 'aggregator:all'], clients = 'client:all', pending = 'client-4' }
+restart = { node = ['server:all', 'aggregator:all', 'client-1', 'client-2', 'client-3'] }
+wait = { for = '10s' }
+stop = { node = 'aggregator-2' }";
+    let warnings = warnings_of("weaker", steps, "[hardened]\n[strict]");
+    has_all(
+        &warnings,
+        &[
+            "ZIPNET_CADENCE on client-1, client-2, client-3 was unset at the start, and is 2",
+            "min_operators on server-1, server-2, server-3 and 5 more was 2 at the start, and is 1",
+            "clients-pending",
+            "nor taken off the lists: aggregator-2",
+        ],
+    );
+    assert!(!warnings.contains("ZIPNET_KEY_LIFETIME"), "{warnings}");
+
+    let declared = "[hardened]\n[strict]\ncomplete = true\nleaves = ['weaker-setting', 'clients-pending', 'stopped-node']";
+    assert_eq!(warnings_of("weaker", steps, declared), "{}");
+}
+
+#[test]
+fn an_omission_fails_only_a_complete_scenario() {
+    let step = "do = [{ set-env = { node = 'client:all', env = { ZIPNET_CADENCE = '2' } } }, \
+                { restart = { node = 'client:all' } }]\n[strict]\n";
+    has(&run("omission", step, &[]).exits(0).out, "warning: weaker-setting");
+    has(
+        &run("omission", &format!("{step}complete = true\n"), &[]).exits(6).out,
+        "weaker-setting: ZIPNET_CADENCE",
+    );
+}
+
+#[test]
+fn every_runbook_is_complete() {
+    for path in zipnet_scenarios::list(&shipped("runbooks")).unwrap() {
+        assert!(read_scenario(&path).strict.as_ref().unwrap().complete, "{}", path.display());
+    }
+}
+
 #[test]
 fn a_retired_bootstrap_peer_must_be_replaced() {
     let step = "do = [{ set-env = { node = 'client:all', env = { ZIPNET_BOOTSTRAP = 'server-3' } } }, \
@@ -311,6 +405,11 @@ fn the_final_message_may_wait_behind_messages_that_all_collide() {
     // These take 50 rounds, and the final check would otherwise give up after 40.
     let backlog = "{ publish = { node = 'client:all', payload = 'queued' } }, ".repeat(50);
     run("crowded", &format!("do = [{backlog}]\n[topology.params]\nnum_slots = 1\n"), &["--strict"]).exits(0);
+}
+
+#[test]
+fn the_final_messages_do_not_collide_forever() {
+    run("one-slot", "do.wait = { for = '1s' }\n[topology.params]\nnum_slots = 1\n", &["--strict"]).exits(0);
 }
 
 #[test]

@@ -6,12 +6,12 @@ use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::duration;
 use crate::node::{NodeRef, Nodes, Role, Which};
+use crate::omission::LeavesKind;
 use crate::reader::{Reader, Value, found};
 use crate::value::{Draw, Drawn, Int, NotSpan, Scalar, Share, Span, Spread};
 use crate::words::{
-    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Guard, Hosting, Layout, Leftover,
-    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
-    Word,
+    Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Guard, Hosting, Layout, LogEvent,
+    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update, Word,
 };
 
 /// Quotes a TOML string. Control characters are escaped, so that every string that can be read can be written back.
@@ -325,7 +325,7 @@ macro_rules! word_arguments {
 }
 
 word_arguments!(
-    Apply, Cause, Deviation, Disk, Damage, DiskFate, Foretold, Hosting, Guard, Layout, Leftover, LogEvent,
+    Apply, Cause, Deviation, Disk, Damage, DiskFate, Foretold, Hosting, Guard, Layout, LeavesKind, LogEvent,
     Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
     Corruption
 );

@@ -3,15 +3,16 @@
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::node::{Nodes, Which};
+use crate::omission::LeavesKind;
 use crate::reader::{Reader, Value};
 use crate::scenario::Strict;
 use crate::words::Leftover;
 
 /// A leftover that a scenario declares: `"stopped-node"`, or `{ kind = "stopped-node", node = "client-3" }`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeclaredLeftover {
+pub struct DeclaredLeftover<K = Leftover> {
     /// What is left behind.
-    pub kind: Leftover,
+    pub kind: K,
     /// The nodes on which it is accepted, or `None` for all.
     pub node: Option<Nodes>,
     /// There is no warning if it occurs in no seed.
@@ -20,6 +21,13 @@ pub struct DeclaredLeftover {
 
 impl Strict {
     /// Every entry of `leaves`.
+    #[must_use]
+    pub fn declarations(&self) -> Vec<DeclaredLeftover<LeavesKind>> {
+        let leftovers = self.leftovers().into_iter().map(|entry| entry.with_kind(entry.kind.into()));
+        leftovers.chain(self.omissions.iter().map(|entry| entry.with_kind(entry.kind.into()))).collect()
+    }
+
+    /// The entries of `leaves` that are no omissions.
     #[must_use]
     pub fn leftovers(&self) -> Vec<DeclaredLeftover> {
         self.leaves.iter().map(|kind| (*kind).into()).chain(self.qualified_leaves.iter().cloned()).collect()
@@ -34,6 +42,13 @@ impl Strict {
         }
     }
 
+    pub(crate) fn add(&mut self, entry: &DeclaredLeftover<LeavesKind>) {
+        match entry.kind {
+            LeavesKind::Leftover(kind) => self.declare(entry.with_kind(kind)),
+            LeavesKind::Omission(kind) => self.omissions.push(entry.with_kind(kind)),
+        }
+    }
+
     /// Declares a leftover as optional, unless `leaves` already has its kind.
     pub fn allow(&mut self, kind: Leftover) {
         if self.leftovers().iter().all(|leftover| leftover.kind != kind) {
@@ -42,11 +57,15 @@ impl Strict {
     }
 }
 
-impl DeclaredLeftover {
+impl<K> DeclaredLeftover<K> {
     /// A leftover that may occur on any node, or not at all.
     #[must_use]
-    pub const fn optional(kind: Leftover) -> Self {
+    pub const fn optional(kind: K) -> Self {
         Self { kind, node: None, optional: true }
+    }
+
+    fn with_kind<Other>(&self, kind: Other) -> DeclaredLeftover<Other> {
+        DeclaredLeftover { kind, node: self.node.clone(), optional: self.optional }
     }
 
     const fn is_plain(&self) -> bool {
@@ -60,14 +79,14 @@ impl From<Leftover> for DeclaredLeftover {
     }
 }
 
-impl Argument for DeclaredLeftover {
+impl Argument for DeclaredLeftover<LeavesKind> {
     fn shape() -> Shape {
-        Leftover::shape()
+        LeavesKind::shape()
     }
 
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self> {
         if !value.get_ref().is_table() {
-            return Leftover::read(reader, value).map(Self::from);
+            return LeavesKind::read(reader, value).map(|kind| Self { kind, node: None, optional: false });
         }
         let mut body = Body::of(reader, value, "a table with `kind`")?;
         let kind = body.take("kind", None);
@@ -77,7 +96,7 @@ impl Argument for DeclaredLeftover {
         let (kind, node, optional) = (kind?, node?, optional?.unwrap_or(false));
         for node in node.iter().flat_map(|nodes| &nodes.0) {
             let expected = match (kind, node.which) {
-                (Leftover::LostMessages | Leftover::ExpiredMessages, _) => {
+                (LeavesKind::Leftover(Leftover::LostMessages | Leftover::ExpiredMessages), _) => {
                     "no `node`, because this is about the whole run"
                 }
                 (_, Which::Number(_) | Which::All) => continue,

@@ -37,6 +37,7 @@ mod body;
 mod doc;
 mod floors;
 mod leaves;
+mod omission;
 mod read;
 mod reader;
 mod recommended;

@@ -254,10 +254,17 @@ fn strict(body: &mut Body<'_, '_, '_>) -> Option<Strict> {
     let ends_stalled = body.value("ends_stalled").map(|_| sentence(body, "ends_stalled"));
     let leaves = body.take::<Option<Vec<_>>>("leaves", None);
     let causes = body.take::<Option<Vec<_>>>("causes", None);
+    let complete = body.take("complete", Some("false"));
     let ends_stalled = ends_stalled.map_or(Some(None), |reason| reason.map(Some))?;
     let place = body.value("leaves").map(|value| body.reader.place(value.span().start));
-    let mut strict = Strict { ends_stalled, causes: causes?.unwrap_or_default(), place, ..Strict::default() };
-    leaves?.into_iter().flatten().for_each(|leftover| strict.declare(leftover));
+    let mut strict = Strict {
+        ends_stalled,
+        complete: complete?,
+        causes: causes?.unwrap_or_default(),
+        place,
+        ..Strict::default()
+    };
+    leaves?.into_iter().flatten().for_each(|leftover| strict.add(&leftover));
     Some(strict)
 }
 

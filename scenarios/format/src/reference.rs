@@ -4,6 +4,7 @@
 use crate::body::{Argument, Shape};
 use crate::doc;
 use crate::node::Nodes;
+use crate::omission::Omission;
 use crate::verbs::{Always, PlaceTable, Row, Verb, Verbs as _, tables};
 use crate::words::{
     Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, Layout, Leftover,
@@ -35,7 +36,8 @@ fn the_reference_of_verbs_is_current() {
     }
     let section = |(title, shape): &(&str, Shape)| format!("### {title}\n\n{}\n", values(shape));
     manual::assert_current(PAGE, "values", &value_lists().iter().map(section).collect::<String>());
-    manual::assert_current(PAGE, "leftovers", &values(&Leftover::shape()));
+    manual::assert_current(PAGE, "leftovers", &words::<Leftover>());
+    manual::assert_current(PAGE, "omissions", &words::<Omission>());
 
     // The metrics that nodes export have a page of their own.
     let metrics = Metric::ALL.iter().map(|&(_, name, doc)| (name, doc));
@@ -203,6 +205,10 @@ fn kind(shape: &Shape) -> String {
 fn values(shape: &Shape) -> String {
     let Shape::Word(words) = shape else { panic!("{shape:?} is not a list of values") };
     meanings("value", words.iter().copied())
+}
+
+fn words<W: Word>() -> String {
+    meanings("value", W::ALL.iter().map(|&(_, name, doc)| (name, doc.trim())))
 }
 
 /// A table of names and the summaries of their doc comments.

@@ -14,6 +14,7 @@ use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat};
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
 pub use crate::floors::{Floors, MinOperators, MinParticipants, MinServers};
 pub use crate::leaves::DeclaredLeftover;
+pub use crate::omission::{LeavesKind, Omission};
 pub use crate::params::Params;
 pub use crate::reader::Place;
 pub use crate::recommended::Recommended;
@@ -94,6 +95,10 @@ pub struct Strict {
     pub leaves: Vec<Leftover>,
     /// The entries of `leaves` that name nodes or are optional.
     pub qualified_leaves: Vec<DeclaredLeftover>,
+    /// The entries of `leaves` that are omissions.
+    pub omissions: Vec<DeclaredLeftover<Omission>>,
+    /// Whether an omission is a failure, and not only a warning.
+    pub complete: bool,
     /// Where `leaves` is written, if it has entries.
     pub place: Option<Place>,
     /// The stall causes that nodes may keep reporting.

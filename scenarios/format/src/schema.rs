@@ -12,13 +12,14 @@ use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
 use crate::floors::{MinOperators, MinParticipants, MinServers};
 use crate::node::Nodes;
+use crate::omission::LeavesKind;
 use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
 use crate::tuning;
 use crate::value::{Draw, Int, Span};
 use crate::verbs::{PlaceTable, Row, tables};
-use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat, Word};
+use crate::words::{Cause, Guard, Layout, Metric, Property, Stat, Word};
 
 /// The schema as text, as it is checked in under `schema/scenario.v1.json`.
 #[must_use]
@@ -147,6 +148,7 @@ fn schema() -> Json {
             ]),
             "control": object(&[("guard", names::<Guard>(), true), ("nodes", nodes(), false)]),
             "strict": object(&[
+                ("complete", bool::shape().schema(), false),
                 ("ends_stalled", sentence(), false),
                 ("leaves", leftovers(), false),
                 ("causes", json!({ "type": "array", "items": names::<Cause>(), "minItems": 1 }), false),
@@ -157,11 +159,11 @@ fn schema() -> Json {
 
 fn leftovers() -> Json {
     let table = object(&[
-        ("kind", names::<Leftover>(), true),
+        ("kind", names::<LeavesKind>(), true),
         ("node", nodes(), false),
         ("optional", bool::shape().schema(), false),
     ]);
-    json!({ "type": "array", "items": { "anyOf": [Leftover::shape().schema(), table] }, "minItems": 1 })
+    json!({ "type": "array", "items": { "anyOf": [LeavesKind::shape().schema(), table] }, "minItems": 1 })
 }
 
 fn object(fields: &[(&str, Json, bool)]) -> Json {

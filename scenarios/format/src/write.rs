@@ -225,8 +225,9 @@ fn written(scenario: &Scenario) -> String {
     }
     if let Some(strict) = &scenario.strict {
         page.table("[strict]");
+        page.key("complete", strict.complete.then_some(true).write());
         page.key("ends_stalled", strict.ends_stalled.write());
-        page.key("leaves", Some(strict.leftovers()).filter(|entries| !entries.is_empty()).write());
+        page.key("leaves", Some(strict.declarations()).filter(|entries| !entries.is_empty()).write());
         page.key("causes", strict.causes.write().filter(|_| !strict.causes.is_empty()));
     }
     page.0

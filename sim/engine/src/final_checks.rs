@@ -3,6 +3,7 @@
 //! 1. `delivery`: each instance delivers a new message.
 //! 2. `lasting_causes`: no node keeps reporting a stall cause.
 //! 3. [`leftovers`]: the procedure has left nothing behind. `declarations` applies the `leaves` of `[strict]` to that.
+//! 4. The procedure has omitted nothing, and no `lasting_notes` ask for action. This fails only a complete scenario.
 
 use zipnet_reports_format::{Class, Verdict};
 use zipnet_scenarios_format::words::Word as _;
@@ -15,6 +16,7 @@ use crate::site::Site;
 mod declarations;
 mod delivery;
 mod lasting_causes;
+mod lasting_notes;
 mod timeout;
 
 /// The name of the check for what a procedure leaves behind.
@@ -34,20 +36,32 @@ pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let delivers = delivery::check(run).await?;
     // Without rounds, nearly every node has a cause.
     let causes = if delivers { lasting_causes::find(run, &declared).await? } else { StallCauses::new() };
+    let mut omissions = if delivers { lasting_notes::find(run, &declared).await? } else { Vec::new() };
 
-    let mut notes = find_leftovers(run);
+    let survey = Survey::new(&run.cluster, &run.progress, &run.machines);
+    omissions.extend(leftovers::omissions(&survey));
+    let mut notes = find_leftovers(run, &survey);
     notes.extend(losses);
-    declarations::note_items(run.cluster.cast(), &declared, &notes, &mut run.effects);
-    let notes = declarations::undeclared(run.cluster.cast(), &declared, notes);
+
+    let cast = run.cluster.cast();
+    let all = Vec::from_iter(notes.iter().chain(&omissions));
+    declarations::note_items(cast, &declared, &all, &mut run.effects);
+    let mut notes = declarations::undeclared(cast, &declared, notes);
+    for omission in declarations::undeclared(cast, &declared, omissions) {
+        if declared.complete {
+            notes.push(omission);
+        } else {
+            run.caveats.warn(omission.kind.name(), omission.text);
+        }
+    }
     report(run, notes, &causes)
 }
 
-fn find_leftovers<S: Site>(run: &Run<'_, S>) -> Vec<Note> {
-    let survey = Survey::new(&run.cluster, &run.progress, &run.machines);
-    let mut notes = leftovers::unfinished(&survey);
-    notes.extend(leftovers::inconsistencies(&survey));
-    notes.extend(leftovers::half_done_changes(&survey));
-    notes.extend(leftovers::open_partitions(&survey, run.faults.partitions()));
+fn find_leftovers<S: Site>(run: &Run<'_, S>, survey: &Survey<'_>) -> Vec<Note> {
+    let mut notes = leftovers::unfinished(survey);
+    notes.extend(leftovers::inconsistencies(survey));
+    notes.extend(leftovers::half_done_changes(survey));
+    notes.extend(leftovers::open_partitions(survey, run.faults.partitions()));
     notes
 }
 

@@ -19,9 +19,9 @@ use std::collections::BTreeSet;
 use litemap::LiteMap;
 use zipnet_facts::variable::REQUIRE_COUNTERSIGNATURES;
 use zipnet_scenarios_format::Scenario;
-use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{DeclaredLeftover, Place, Step};
-use zipnet_scenarios_format::words::Leftover;
+use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, Omission, Place, Step, Strict};
+use zipnet_scenarios_format::words::{Leftover, Word as _};
 use zipnet_sim_world::random::Random;
 
 use crate::swarm;
@@ -138,10 +138,22 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
                 strict.declare(leftover);
             }
         }
+        allow_omissions(strict);
     }
     let steps = committee.into_steps(&whole, generated.place);
     whole.steps.extend(steps);
     Cow::Owned(whole)
+}
+
+/// A generated procedure tests the nodes. It makes only the edits that they need in a simulation, and may end with a
+/// weaker setting or without a standby.
+fn allow_omissions(strict: &mut Strict) {
+    strict.omissions = Omission::ALL.iter().map(|(kind, _, _)| DeclaredLeftover::optional(*kind)).collect();
+    let aggregators = Nodes(vec![NodeRef::new(Role::Aggregator, Which::All)]);
+    strict.declare(DeclaredLeftover {
+        node: Some(aggregators),
+        ..DeclaredLeftover::optional(Leftover::StoppedNode)
+    });
 }
 
 /// The operator actions that the model allows.

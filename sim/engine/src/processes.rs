@@ -62,6 +62,13 @@ impl<'r, S: Site> Processes<'r, S> {
     }
 
     pub(crate) fn start(&mut self, node: NodeId, bootstrap: &Hint) -> StepResult {
+        if !self.cluster.is_up(node) {
+            self.machines.peer_lists_mut().give_bootstrap(node, bootstrap, |other| self.cluster.is_up(other));
+        }
+        self.launch(node, bootstrap)
+    }
+
+    fn launch(&mut self, node: NodeId, bootstrap: &Hint) -> StepResult {
         // A fault may have started it meanwhile.
         if self.cluster.is_up(node) {
             return Ok(());
@@ -69,6 +76,9 @@ impl<'r, S: Site> Processes<'r, S> {
         self.drain_events()?;
 
         self.machines.prepare_start(node, bootstrap, self.cluster.cast());
+        self.machines
+            .peer_lists_mut()
+            .prepare_start(self.cluster.cast(), node, |other| self.cluster.is_up(other));
         let started = self.site().start(node, bootstrap);
         let line = self.progress.step_line();
         let started = started.map_err(|refusal| self.failures().unsupported_at("start", line, refusal))?;
@@ -76,6 +86,7 @@ impl<'r, S: Site> Processes<'r, S> {
         let peer = self.cluster.cast().peer(node);
         self.cluster.observed_mut().record_start(node, peer, started);
         self.machines.record_start(node);
+        self.machines.peer_lists_mut().record_start(node, peer);
         self.effects.node_started(node);
         Ok(())
     }
@@ -83,7 +94,7 @@ impl<'r, S: Site> Processes<'r, S> {
     /// Starts a node with the same bootstrap peers as its last process.
     pub(crate) fn start_again(&mut self, node: NodeId) -> StepResult {
         let bootstrap = self.machines.take_bootstrap(node).unwrap_or(Hint::Default);
-        self.start(node, &bootstrap)
+        self.launch(node, &bootstrap)
     }
 
     /// Sends SIGKILL. For a guest this is a power failure, because its page cache is lost with the virtual machine.

@@ -86,13 +86,14 @@ pub(super) async fn transfer_leadership<S: Site>(
 }
 
 fn record_refusal<S: Site>(run: &mut Run<'_, S>, client: NodeId, server: NodeId, withdraw: bool) -> Effect {
-    let cast = run.cluster.cast();
     if withdraw {
-        let was_refused = run.machines.withdraw_refusal(client, server);
-        return Effect::had_if(was_refused, format!("{} was not refused", cast.name(client))).precautionary();
+        let effect = run.effect_of().withdrawal(client, server);
+        run.machines.withdraw_refusal(client, server);
+        return effect;
     }
 
-    let is_new = run.machines.refuse(client, server);
+    let cast = run.cluster.cast();
+    let is_new = run.machines.refuse(client, cast.peer(client), server);
     // A refusal names an identity, which the client may have replaced.
     let has_other_identity = cast.get(client).former_peers.len() > 1;
     Effect::had_if(

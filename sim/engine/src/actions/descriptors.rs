@@ -4,6 +4,7 @@ use zipnet_scenarios_format::node::{NodeRef, Nodes, Role};
 use zipnet_scenarios_format::scenario::Floors;
 
 use crate::failure::StepResult;
+use crate::leftovers;
 use crate::run::Run;
 use crate::select::{self, Purpose};
 use crate::site::cast::NodeId;
@@ -55,6 +56,7 @@ pub(super) async fn set_descriptor<S: Site>(
         let changed = run.cluster.cast_mut().set_descriptor(node, floors, &operators);
         let is_new = changed.map_err(|refusal| run.failures().unsupported(refusal))?;
         effects.push(run.effect_of().descriptor(node, is_new));
+        run.machines.give_descriptor(node);
     }
     Ok(Effect::any(effects))
 }
@@ -100,6 +102,7 @@ pub(super) async fn allow_clients<S: Site>(
         let were_admitted = run.cluster.cast().allow_list(node, Role::Client).unwrap_or_default();
         let were_pending = run.cluster.cast().pending_clients(node);
         let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending);
+        run.machines.write_client_list(node);
 
         effects.push(run.effect_of().allow_list(node, Role::Client, &were_admitted, &list.admitted()));
         if list.pending != were_pending {
@@ -121,6 +124,11 @@ pub(super) async fn allow_servers<S: Site>(
     let mut effects = Vec::new();
     for node in select::nodes(run, nodes, Purpose::Configure).await? {
         let before = run.cluster.cast().allow_list(node, Role::Server).unwrap_or_default();
+        let mut admitted = leftovers::preset_newcomers(run.cluster.cast(), &run.machines, node, Role::Server);
+        let roster = run.cluster.observed().rounds().roster(run.cluster.cast().get(node).home);
+        admitted.retain(|server| roster.contains(&run.cluster.cast().peer(*server)));
+        run.machines.write_server_list(node, admitted);
+
         let list = run.cluster.cast_mut().allow_servers(node, &servers);
         effects.push(run.effect_of().allow_list(node, Role::Server, &before, &list));
         run.site().allow_servers(node, list).map_err(|stop| run.failures().site_stopped(stop))?;

@@ -51,6 +51,7 @@ pub(super) async fn change_address<S: Site>(run: &mut Run<'_, S>, nodes: &Nodes)
         require_down(run, node, "change its address")?;
         effects.push(run.effect_of().address(node));
         run.site().change_address(node).map_err(|refusal| run.failures().unsupported(refusal))?;
+        run.machines.peer_lists_mut().record_move(node);
     }
     Ok(Effect::any(effects))
 }

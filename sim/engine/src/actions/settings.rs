@@ -15,9 +15,18 @@ pub(super) async fn set_env<S: Site>(run: &mut Run<'_, S>, nodes: &Nodes, env: &
     let mut effects = Vec::new();
     for node in select::nodes(run, nodes, Purpose::Configure).await? {
         effects.push(run.effect_of().variables(node, env));
-        apply(run, node, env);
+        write(run, node, env);
     }
     Ok(Effect::any(effects))
+}
+
+/// Sets variables that the node keeps.
+pub(super) fn write<S: Site>(run: &mut Run<'_, S>, node: NodeId, env: &Env) {
+    apply(run, node, env);
+    let cluster = &run.cluster;
+    for &name in env.0.keys() {
+        run.machines.peer_lists_mut().write(cluster.cast(), node, name, |other| cluster.is_up(other));
+    }
 }
 
 pub(super) fn apply<S: Site>(run: &mut Run<'_, S>, node: NodeId, env: &Env) {

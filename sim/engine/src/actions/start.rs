@@ -57,7 +57,7 @@ pub(super) async fn start<S: Site>(
         }
         // These variables replace those of an earlier `set-env`.
         _ = run.effect_of().variables(node, env);
-        settings::apply(run, node, env);
+        settings::write(run, node, env);
         run.processes().start(node, &bootstrap)?;
     }
     Ok(effect)

@@ -15,19 +15,19 @@ pub(super) fn undeclared(cast: &Cast, declared: &Strict, notes: Vec<Note>) -> Ve
     let mut notes =
         Vec::from_iter(notes.into_iter().filter_map(|note| unless_declared(cast, declared, note)));
     // One path is enough to show a partition.
-    notes.dedup_by(|one, other| one.kind == Leftover::Partition && other.kind == Leftover::Partition);
+    notes.dedup_by(|one, other| one.kind == other.kind && one.kind == Leftover::Partition.into());
     notes
 }
 
 /// Records which declarations have occurred, so that a sweep can warn of those that never do.
-pub(super) fn note_items(cast: &Cast, declared: &Strict, notes: &[Note], effects: &mut Effects) {
+pub(super) fn note_items(cast: &Cast, declared: &Strict, notes: &[&Note], effects: &mut Effects) {
     let Some(place) = declared.place else { return };
     let mut record = |name: &str, has_occurred: bool| {
         let why_not = (!has_occurred).then(|| "it is declared, but was not left behind".to_owned());
         effects.note(Item { precautionary: true, ..Item::new("leaves", name, place.line, why_not) });
     };
 
-    for entry in declared.leftovers().into_iter().filter(|entry| !entry.optional) {
+    for entry in declared.declarations().into_iter().filter(|entry| !entry.optional) {
         let of_kind = Vec::from_iter(notes.iter().filter(|note| note.kind == entry.kind));
         let Some(references) = &entry.node else {
             record(entry.kind.name(), !of_kind.is_empty());
@@ -43,7 +43,7 @@ pub(super) fn note_items(cast: &Cast, declared: &Strict, notes: &[Note], effects
 
 fn unless_declared(cast: &Cast, declared: &Strict, mut note: Note) -> Option<Note> {
     let mut named = BTreeSet::new();
-    for entry in declared.leftovers().into_iter().filter(|entry| entry.kind == note.kind) {
+    for entry in declared.declarations().into_iter().filter(|entry| entry.kind == note.kind) {
         // An entry without nodes covers all.
         let references = entry.node?;
         named.extend(references.0.iter().flat_map(|reference| cast.matching(reference)));

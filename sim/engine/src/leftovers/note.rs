@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_scenarios_format::words::Leftover;
+use zipnet_scenarios_format::scenario::LeavesKind;
 
 use crate::site::cast::NodeId;
 
 /// A leftover, and a sentence about it.
 pub(crate) struct Note {
-    pub(crate) kind: Leftover,
+    pub(crate) kind: LeavesKind,
     pub(crate) text: String,
     /// The nodes that it is about, in several groups if it is a conflict.
     sides: Vec<Vec<NodeId>>,
@@ -16,17 +16,17 @@ pub(crate) struct Note {
 
 impl Note {
     /// Something is wrong on each of these nodes.
-    pub(crate) fn on(kind: Leftover, nodes: Vec<NodeId>, text: String) -> Self {
-        Self { kind, text, sides: vec![nodes] }
+    pub(crate) fn on(kind: impl Into<LeavesKind>, nodes: Vec<NodeId>, text: String) -> Self {
+        Self { kind: kind.into(), text, sides: vec![nodes] }
     }
 
     /// Groups of nodes are in conflict, and any one of them may be right.
     pub(crate) fn between(
-        kind: Leftover,
+        kind: impl Into<LeavesKind>,
         sides: impl IntoIterator<Item = Vec<NodeId>>,
         text: String,
     ) -> Self {
-        Self { kind, text, sides: sides.into_iter().collect() }
+        Self { kind: kind.into(), text, sides: sides.into_iter().collect() }
     }
 
     pub(crate) fn concerns(&self, node: NodeId) -> bool {
@@ -61,6 +61,8 @@ pub(super) fn grouped<K: Ord>(nodes: impl Iterator<Item = (K, NodeId)>) -> BTree
 
 #[cfg(test)]
 mod tests {
+    use zipnet_scenarios_format::words::Leftover;
+
     use super::*;
 
     #[test]

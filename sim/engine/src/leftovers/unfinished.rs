@@ -57,7 +57,7 @@ fn stopped_nodes(survey: &Survey<'_>) -> Option<Note> {
 }
 
 /// A server is needed unless it is retired, and an aggregator unless another one runs.
-fn is_needed(survey: &Survey<'_>, node: NodeId) -> bool {
+pub(super) fn is_needed(survey: &Survey<'_>, node: NodeId) -> bool {
     let member = survey.cast.get(node);
     match member.role {
         Role::Server => !survey.observed.is_retired(node),

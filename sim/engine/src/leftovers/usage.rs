@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use self::input::{Flaw, Input, Peers, Topic};
+pub(super) use self::lists::is_accepted;
+pub(super) use self::settings::DESCRIPTOR_TERMS;
 use self::table::{Row, Table};
 use super::note::{Note, grouped};
 use super::survey::Survey;

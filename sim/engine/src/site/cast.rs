@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{BOOTSTRAP, Holds, Policy, RELAY_OF, RELAYS, Reload, Scope};
+use zipnet_facts::variable::{BOOTSTRAP, Holds, INSTANCE, Policy, RELAY_OF, RELAYS, Reload, Scope};
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::SECRET_PREFIX;
@@ -25,6 +25,9 @@ mod names;
 
 /// The index of a node among all nodes of the run.
 pub type NodeId = usize;
+
+/// The variables that list peers with their addresses.
+pub(crate) const WITH_ADDRESSES: [&str; 3] = [BOOTSTRAP, RELAYS, RELAY_OF];
 
 /// All nodes.
 #[derive(Debug)]
@@ -258,6 +261,23 @@ impl Cast {
         self.deployment(node).starts(member.role, member.number)
     }
 
+    /// Whether a node is down at the beginning, while another one of its role and deployment runs.
+    pub(crate) fn is_newcomer(&self, node: NodeId) -> bool {
+        let member = self.get(node);
+        !self.starts(node) && self.of_role(member.home, member.role).any(|other| self.starts(other))
+    }
+
+    /// The deployment whose instance a node's variables name. A step may have moved it to another one than its own.
+    pub(crate) fn joined_deployment(&self, node: NodeId) -> usize {
+        let instance = self.settings(node).get(INSTANCE);
+        let is_joined = |deployment| instance == Some(&instance_of(deployment));
+        let home = self.get(node).home;
+        if is_joined(self.deployment(node)) {
+            return home;
+        }
+        self.deployments.iter().position(is_joined).unwrap_or(home)
+    }
+
     /// A step has stopped this node: no fault may start it.
     pub(crate) fn keep_down(&mut self, node: NodeId) {
         self.get_mut(node).stopped_by_step = true;
@@ -282,8 +302,7 @@ impl Cast {
 
     /// Gives a node the secret of another one.
     pub(crate) fn copy_identity(&mut self, node: NodeId, other: NodeId) {
-        let nowhere = |_: NodeId| String::new();
-        let secret = self.variables(other, &Hint::Nobody, &nowhere).remove("ZIPNET_SECRET");
+        let secret = self.variables_without_addresses(other).remove("ZIPNET_SECRET");
         self.give_secret(node, secret.unwrap_or_default());
     }
 
@@ -369,7 +388,7 @@ impl Cast {
                 Some(Holds::Secret) => {
                     text.strip_prefix(SECRET_PREFIX).map_or_else(String::new, |label| self.secret(label))
                 }
-                Some(Holds::Peers) if [BOOTSTRAP, RELAYS, RELAY_OF].contains(name) => {
+                Some(Holds::Peers) if WITH_ADDRESSES.contains(name) => {
                     self.printed(&self.named(text), address)
                 }
                 Some(Holds::Peer | Holds::Peers) => {
@@ -418,7 +437,12 @@ impl Cast {
         env
     }
 
-    fn default_bootstrap(&self, node: NodeId) -> Vec<NodeId> {
+    /// The environment of a node's next process, without bootstrap peers and addresses.
+    pub(crate) fn variables_without_addresses(&self, node: NodeId) -> BTreeMap<String, String> {
+        self.variables(node, &Hint::Nobody, &|_| String::new())
+    }
+
+    pub(crate) fn default_bootstrap(&self, node: NodeId) -> Vec<NodeId> {
         let first = self.of_role(self.get(node).home, Role::Server).next();
         if first == Some(node) {
             return Vec::new();

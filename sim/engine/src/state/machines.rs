@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
 use zipnet_scenarios_format::words::{Disk, Hosting, Platform};
 
+use super::PeerLists;
+use super::initial::InitialSetup;
 use crate::site::Upgrade;
 use crate::site::cast::{Cast, Hint, NodeId};
 
@@ -13,6 +17,9 @@ use crate::site::cast::{Cast, Hint, NodeId};
 pub(crate) struct Machines {
     /// By node.
     machines: Vec<Machine>,
+    /// By node.
+    initial: Vec<InitialSetup>,
+    peer_lists: PeerLists,
     /// Pairs of a client and a server whose operator refuses it.
     refusals: BTreeSet<(NodeId, NodeId)>,
     newest_manifest: Option<Manifest>,
@@ -46,6 +53,14 @@ pub(crate) struct Machine {
     pub(crate) collateral_day: u64,
     /// On a server: the aggregator that its operator approved last.
     pub(crate) approved: Option<NodeId>,
+    /// On a server: the identities that its operator has refused at any time.
+    ever_refused: BTreeSet<PeerId>,
+    /// The roles whose allow-lists a step has written.
+    pub(crate) written_allow_lists: BTreeSet<Role>,
+    /// The new servers that it had admitted to the committee before a step first wrote its allow-list.
+    pub(crate) servers_before_list: Vec<NodeId>,
+    /// Whether a step has given it a descriptor.
+    pub(crate) has_new_descriptor: bool,
     /// On an archive: how its web server answers.
     pub(crate) hosting: Option<Hosting>,
     /// The bootstrap peers of its last start, which a restart reuses.
@@ -74,6 +89,8 @@ impl Machines {
         let nodes = (0..cast.len()).filter(|node| cast.is_archive(*node)).collect();
         Self {
             machines: vec![Machine::default(); cast.len()],
+            initial: (0..cast.len()).map(|node| InitialSetup::of(cast, node)).collect(),
+            peer_lists: PeerLists::new(cast),
             archives: ArchiveCoverage { nodes, ..ArchiveCoverage::default() },
             ..Self::default()
         }
@@ -85,6 +102,41 @@ impl Machines {
 
     pub(crate) fn all(&self) -> impl Iterator<Item = (NodeId, &Machine)> {
         self.machines.iter().enumerate()
+    }
+
+    // Files.
+
+    pub(crate) fn initial_setup(&self, node: NodeId) -> &InitialSetup {
+        &self.initial[node]
+    }
+
+    pub(crate) const fn peer_lists(&self) -> &PeerLists {
+        &self.peer_lists
+    }
+
+    pub(crate) const fn peer_lists_mut(&mut self) -> &mut PeerLists {
+        &mut self.peer_lists
+    }
+
+    pub(crate) fn write_client_list(&mut self, node: NodeId) {
+        self.machines[node].written_allow_lists.insert(Role::Client);
+    }
+
+    /// `admitted` has the new servers that the node's list has admitted to the committee so far.
+    pub(crate) fn write_server_list(&mut self, node: NodeId, admitted: Vec<NodeId>) {
+        let machine = &mut self.machines[node];
+        if machine.written_allow_lists.insert(Role::Server) {
+            machine.servers_before_list = admitted;
+        }
+    }
+
+    pub(crate) fn give_descriptor(&mut self, node: NodeId) {
+        self.machines[node].has_new_descriptor = true;
+    }
+
+    /// Whether a node has been in this deployment from the beginning, with the identity that it has now.
+    pub(crate) fn is_founder(&self, cast: &Cast, node: NodeId, home: usize) -> bool {
+        cast.get(node).home == home && !cast.is_newcomer(node) && cast.peer(node) == self.initial[node].peer
     }
 
     // Processes.
@@ -160,13 +212,17 @@ impl Machines {
     }
 
     /// Returns whether the refusal is new.
-    pub(crate) fn refuse(&mut self, client: NodeId, server: NodeId) -> bool {
+    pub(crate) fn refuse(&mut self, client: NodeId, identity: PeerId, server: NodeId) -> bool {
+        self.machines[server].ever_refused.insert(identity);
         self.refusals.insert((client, server))
     }
 
-    /// Returns whether there was such a refusal.
-    pub(crate) fn withdraw_refusal(&mut self, client: NodeId, server: NodeId) -> bool {
-        self.refusals.remove(&(client, server))
+    pub(crate) fn withdraw_refusal(&mut self, client: NodeId, server: NodeId) {
+        self.refusals.remove(&(client, server));
+    }
+
+    pub(crate) fn has_ever_refused(&self, server: NodeId, client: PeerId) -> bool {
+        self.machines[server].ever_refused.contains(&client)
     }
 
     /// Pairs of a client and a server whose operator refuses it.

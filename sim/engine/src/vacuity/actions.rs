@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use litemap::LiteMap;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{BOOTSTRAP, Holds, SECRET};
+use zipnet_facts::variable::{BOOTSTRAP, Holds, INSTANCE, SECRET};
 use zipnet_reports_format::Item;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Env;
@@ -224,10 +224,13 @@ impl<'r, S: Site> ActionEffects<'r, S> {
         Effect::awaiting(Trigger::Start, node, "binary")
     }
 
-    /// The simulator changes a descriptor's round parameters with the binary, but an operator must hand them out.
+    /// A descriptor's round parameters and instance follow `upgrade` and the variable, but an operator hands them out.
     pub(crate) fn descriptor(&self, node: NodeId, is_new: bool) -> Effect {
-        let has_upgrade = self.all_actions().any(|action| matches!(action, Do::Upgrade { .. }));
-        if !is_new && !has_upgrade {
+        let has_other_contents = self.all_actions().any(|action| match action {
+            Do::Start { env, .. } | Do::SetEnv { env, .. } => env.get(INSTANCE).is_some(),
+            other => matches!(other, Do::Upgrade { .. }),
+        });
+        if !is_new && !has_other_contents {
             Effect::Missing(format!("{} already had these floors and statements", self.name(node)))
         } else if self.cluster.is_up(node) {
             // A descriptor is often handed out without a restart.
@@ -306,6 +309,17 @@ impl<'r, S: Site> ActionEffects<'r, S> {
                 Effect::had_if(last != approval, format!("{} had already approved {name}", self.name(server)))
             }
         }
+    }
+
+    /// Applied before a refusal is withdrawn. Withdrawing one that has already ended is a clean-up.
+    pub(crate) fn withdrawal(&self, client: NodeId, server: NodeId) -> Effect {
+        let reason = format!("{} was not refused", self.name(client));
+        let was_made = self.machines.has_ever_refused(server, self.cast().peer(client));
+        let is_in_force = was_made && self.machines.refusals().any(|refusal| refusal == (client, server));
+        let effect = Effect::had_if(is_in_force, reason);
+
+        let is_complete = self.progress.scenario().strict.as_ref().is_some_and(|strict| strict.complete);
+        if is_complete && !was_made { effect } else { effect.precautionary() }
     }
 
     fn stop_one(&mut self, node: NodeId, kind: StopKind) -> Effect {
@@ -414,7 +428,7 @@ fn has_value(cast: &Cast, node: NodeId, name: &'static str, value: &str) -> bool
     if Effective::of(settings, name) != Effective::of(&wanted, name) {
         return false;
     }
-    settings.contains_key(name) || !cast.variables(node, &Hint::Nobody, &|_| String::new()).contains_key(name)
+    settings.contains_key(name) || !cast.variables_without_addresses(node).contains_key(name)
 }
 
 fn listed(images: &[Image]) -> String {

@@ -224,16 +224,18 @@ do.reset = {{ target = "server:any", mean_gap = {gap} }}
     )
 }
 
-/// The table `[strict]`. Settings are the operators' choice, so unusual or differing ones are no failure. The steps
-/// update only the bootstrap lists of nodes that they start.
+/// The table `[strict]`. Settings are the operators' choice, so unusual, differing or weaker ones are no failure. The
+/// steps update only the bootstrap lists of nodes that they start.
 fn leftovers(topology: &Topology, last: &Description) -> String {
     let has_archive = topology.nodes.iter().any(|node| node.kind == Kind::Archive);
-    let optional = ["unusual-duration", "differing-settings", "outdated-list"].into_iter();
+    let optional = ["unusual-duration", "differing-settings", "weaker-setting", "outdated-list"].into_iter();
     let optional = optional.chain(has_archive.then_some("archive-outage"));
+    let optional = optional.chain((last.of_kind(Kind::Server).count() < 3).then_some("few-voters"));
+    let optional = optional.chain((!last.pending.is_empty()).then_some("clients-pending"));
     let mut leaves = Vec::from_iter(optional.map(|kind| format!("{{ kind = \"{kind}\", optional = true }}")));
     let removed = topology.select(|node| node.kind.role() == Role::Client && !node.is_in(last));
     if !removed.is_empty() {
         leaves.push(format!("{{ kind = \"stopped-node\", node = {}, optional = true }}", list(removed)));
     }
-    format!("[strict]\nleaves = [\n  {},\n]\n", leaves.join(",\n  "))
+    format!("[strict]\ncomplete = true\nleaves = [\n  {},\n]\n", leaves.join(",\n  "))
 }

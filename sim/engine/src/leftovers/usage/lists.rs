@@ -247,7 +247,7 @@ impl<'r> Lists<'r> {
 }
 
 /// Whether any server would use this aggregator, or any aggregator this relay.
-fn is_accepted(survey: &Survey<'_>, node: NodeId) -> bool {
+pub(crate) fn is_accepted(survey: &Survey<'_>, node: NodeId) -> bool {
     let cast = survey.cast;
     let mut users = cast.all().filter(|(user, _)| survey.is_up(*user));
     users.any(|(user, member)| match (member.role, cast.runs_as_relay(node)) {

@@ -16,7 +16,7 @@ use crate::site::cast::{Cast, NodeId};
 use crate::site::effective::Effective;
 
 /// The terms of a descriptor, in the order of [`Cast::descriptor_terms`].
-const DESCRIPTOR_TERMS: [&str; 4] = [
+pub(crate) const DESCRIPTOR_TERMS: [&str; 4] = [
     "the descriptor's min_operators",
     "the descriptor's min_servers",
     "the descriptor's min_participants",

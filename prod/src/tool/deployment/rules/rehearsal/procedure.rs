@@ -147,6 +147,9 @@ impl<'a> Procedure<'a> {
                 let mut actions = self.install(state, &nodes, &nodes);
                 actions.extend(["stop", "change-address", "start"].map(|name| on(name, &nodes)));
                 self.step("move", &format!("Move {} to another address.", named(&nodes)), &actions, &[]);
+                for setup in self.installed.values_mut() {
+                    nodes.iter().for_each(|node| setup.outdate_address(node));
+                }
             }
             // A simulated statement has the present addresses.
             Step::Publish(operator) | Step::Sign(operator) => {
@@ -329,7 +332,7 @@ impl<'a> Procedure<'a> {
         for node in nodes {
             let (old, mut new) = (&self.installed[node], Setup::new(self.topology, state, node));
             new.statements = self.statements;
-            if !starting.contains(node) {
+            if !starting.contains(node) && !old.is_outdated(BOOTSTRAP) {
                 new.env.remove(BOOTSTRAP);
                 new.env.extend(old.env.get(BOOTSTRAP).map(|peers| (BOOTSTRAP, peers.clone())));
             }

@@ -6,7 +6,8 @@ use std::time::Duration;
 use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{
-    ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, Holds, LAYOUT, MAX_ABSENT, MIN_PARTICIPANTS, SEND_DELAY,
+    ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, Holds, LAYOUT, MAX_ABSENT, MIN_PARTICIPANTS, RELAY_OF,
+    RELAYS, SEND_DELAY,
 };
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_node::config::{parameter_settings, parse_duration};
@@ -27,6 +28,8 @@ type Env = BTreeMap<&'static str, String>;
 #[derive(Clone)]
 pub(super) struct Setup<'a> {
     pub(super) env: Env,
+    /// The variables that have the old address of a node.
+    outdated: BTreeSet<&'static str>,
     clients: Option<BTreeSet<&'a Simulated>>,
     /// Those of `clients` that do not count for the floor.
     pending: BTreeSet<&'a Simulated>,
@@ -73,6 +76,7 @@ impl<'a> Setup<'a> {
         let allowed = |name| peers(name).filter(|_| lists_of(kind).any(|it| it.variable == name));
         Self {
             env,
+            outdated: BTreeSet::new(),
             clients: allowed(ALLOWED_CLIENTS).map(BTreeSet::from_iter),
             pending: topology
                 .find(own.entries(ALLOWED_CLIENTS).map_or(&common, |_| own).pending())
@@ -93,6 +97,7 @@ impl<'a> Setup<'a> {
             |kind| BTreeSet::from_iter(topology.select(|it| it.kind == kind && it.is_in(description)));
         Self {
             env: shared(topology, before, role),
+            outdated: BTreeSet::new(),
             clients: Some(listed(Kind::Client)),
             pending: BTreeSet::new(),
             operators: topology.operators_of(&description.descriptor),
@@ -120,7 +125,7 @@ impl<'a> Setup<'a> {
         }
         for name in BTreeSet::from_iter(self.env.keys().chain(old.env.keys())) {
             let value = self.env.get(name);
-            if value != old.env.get(name) {
+            if value != old.env.get(name) || old.is_outdated(name) {
                 actions.push((
                     "set-env",
                     format!(", env = {{ {name} = {} }}", quoted(value.map_or("", String::as_str))),
@@ -137,6 +142,18 @@ impl<'a> Setup<'a> {
             actions.push(("upgrade", format!(", {}", self.parameters)));
         }
         actions
+    }
+
+    /// Notes that the lists which have a node's address must be written again.
+    pub(super) fn outdate_address(&mut self, moved: &Simulated) {
+        let moved = moved.to_string();
+        let lists = self.env.iter().filter(|(name, _)| [BOOTSTRAP, RELAYS, RELAY_OF].contains(*name));
+        let outdated = lists.filter(|(_, peers)| peers.split(',').any(|peer| peer == moved));
+        self.outdated.extend(outdated.map(|(name, _)| *name));
+    }
+
+    pub(super) fn is_outdated(&self, name: &str) -> bool {
+        self.outdated.contains(name)
     }
 
     /// Whether this node lets a member take part, and count for the floor.
