@@ -5,7 +5,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::support::{Said, has_all, scratch, simulator};
+use crate::folder::Folder;
+use crate::support::{Said, has, has_all, scratch, simulator};
 
 const ONE_STEP: &str = r#"
 schema = 1
@@ -48,9 +49,77 @@ fn what_checked_nothing_is_named() {
         &out,
         &["inconclusive: fair: `always.blame`", "inconclusive: flags: `--strike`", "no `always` turns"],
     );
-    has_all(&out, &["properties off: admitted-images, anonymity,", "properties without a case: blame"]);
+    has_all(&out, &["turned off: admitted-images, anonymity,", "had nothing to check: blame"]);
     assert_eq!(annotations["properties_without_case"][0], "blame");
     assert_eq!(annotations["properties_off"][1], "anonymity");
+}
+
+/// The kind and the subject of each entry in a scenario's list, except for properties without a case.
+fn not_covered(annotations: &Value) -> Vec<String> {
+    let entries = annotations["not_covered"].as_array().into_iter().flatten();
+    let waived = entries.filter(|entry| entry["kind"] != "property-without-case");
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    waived.map(|entry| format!("{}: {}", text(&entry["kind"]), text(&entry["subject"]))).collect()
+}
+
+#[test]
+fn summary_report_and_statement_list_what_is_waived_also_after_a_merge() {
+    let waiving = ONE_STEP
+        .replace("[strict]", "[strict]\nleaves = ['stopped-node']\ncauses = ['no-server']")
+        .replace("clients = 2", "clients = 2\nclient_env = { ZIPNET_SEND_DELAY = '0' }")
+        + "may_do_nothing = true\n[recommended]\nkeep = ['ZIPNET_SEND_DELAY', 'ZIPNET_MIN_SERVERS']";
+    let here = Folder::temporary();
+    here.write("clean.toml", ONE_STEP);
+    here.write("lax.toml", ONE_STEP.replace("[strict]", ""));
+    here.write("waiving.toml", waiving);
+
+    let outputs = |command: &str| {
+        let out = here.exits(&format!("{command} --report report.html --statement statement.json"), 0).out;
+        let (_, list) = out.split_once("What a pass does not cover:").unwrap();
+        let (list, _) = list.split_once("\n\n").unwrap();
+        let mut statement: Value = serde_json::from_str(&here.read("statement.json")).unwrap();
+        (list.to_owned(), statement["predicate"].take())
+    };
+    let (list, predicate) = outputs("run . --seeds 1 --check-determinism 0 --results saved.jsonl");
+    assert_eq!(outputs("merge saved.jsonl"), (list.clone(), predicate.clone()));
+
+    assert_eq!(predicate["result"], "PASSED");
+    assert_eq!(predicate["warnedTests"], serde_json::json!(["./lax.toml", "./waiving.toml"]));
+    let annotations = |index: usize| &predicate["configuration"][index]["annotations"];
+    assert_eq!(not_covered(annotations(1)), ["not-strict: "]);
+    let expected = [
+        "weaker-setting: ZIPNET_SEND_DELAY=0",
+        "may-do-nothing: rounds",
+        "declared-leftover: stopped-node",
+        "declared-cause: no-server",
+        "warning: ",
+    ];
+    assert_eq!(not_covered(annotations(2)), expected);
+
+    let report = here.read("report.html");
+    for entry in (0..3).flat_map(|index| annotations(index)["not_covered"].as_array().unwrap()) {
+        for text in [&entry["summary"], &entry["subject"]].into_iter().filter_map(Value::as_str) {
+            has(&list, text);
+            has(&report, text);
+        }
+    }
+}
+
+#[test]
+fn a_pass_without_an_operator_depends_on_min_operators() {
+    let resignation = |floor: u32| {
+        let strict =
+            format!("[hardened]\nmin_operators = {floor}\n[strict]\nends_stalled = 'It is removed later.'");
+        let step = "do = [{ publish-statement = { operator = 'server-3' } }, { wait = { for = '10s' } }]";
+        let text = ONE_STEP.replace("[strict]", &strict);
+        sweep("resignation", &format!("{text}[[step]]\nid = 'resign'\nsay = 'It resigns.'\n{step}"), &[], 0)
+    };
+
+    let (out, annotations) = resignation(2);
+    has(&out, "The pass depends on `min_operators`");
+    let stalled = "ends-stalled: It is removed later.";
+    assert_eq!(not_covered(&annotations), [stalled, "min-operators: the operator of server-3"]);
+    assert_eq!(not_covered(&resignation(3).1), [stalled]);
 }
 
 #[test]

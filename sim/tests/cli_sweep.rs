@@ -83,7 +83,7 @@ fn an_event_budget_ends_at_the_same_seed_with_any_number_of_jobs_and_says_so() {
     for jobs in [1, 4] {
         let flags = format!("--event-budget {budget} --check-determinism 0 --jobs {jobs} --junit junit.xml");
         let said = here.exits(&format!("run a.toml --seeds 9 {flags}"), 0).out;
-        has_all(&said, &["seeds 0..1,", &format!(" {events} events in all\n"), "left out 7 runs"]);
+        has_all(&said, &["seeds 0..1,", &format!(" {events} events in all\n"), "left out: 7 runs"]);
         has(&here.read("junit.xml"), "the event budget left out 7 runs");
     }
 }

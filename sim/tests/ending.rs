@@ -352,7 +352,7 @@ fn a_lowered_floor_is_reported_and_a_cancelled_change_is_not() {
 fn an_instance_that_ends_stalled_is_a_warning_unless_the_scenario_is_strict() {
     let stalled = "the instance delivered no new message in the 2m after the procedure";
     let warned = run("stalled", STOP_AGGREGATOR, &[]).exits(0);
-    has_all(&warned.out, &["warning: ends-healthy", stalled, "aggregator-1", "1 scenario with warnings"]);
+    has_all(&warned.out, &["warning: ends-healthy", stalled, "aggregator-1"]);
     let failed = run("stalled", STOP_AGGREGATOR, &["--strict"]).exits(6);
     has_all(&failed.out, &[stalled, "stopped and not started again: aggregator-1", "zipnet-sim run strict:"]);
     has(&run("strict", &format!("{STOP_AGGREGATOR}[strict]\n"), &[]).exits(6).out, stalled);

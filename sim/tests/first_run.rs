@@ -151,15 +151,18 @@ fn a_green_sweep_has_a_line_for_each_scenario_and_counters_on_request() {
         r"^Running 1 scenario, 2 runs at a time
    PASS \[.{6}\] faults/invented-committee  5 passed
 
+What a pass does not cover:
+(  .+
+)+
 Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
 ( {17}.* repeated to check .*
 )* {17}\d+ events in all
  {17}\S+ simulated, \S+ of CPU time
  {17}smallest anonymity set: \d+ clients?
- {17}\(of a round; a message that has waited can hide among fewer\)
+ {17}\(the clients of one round, among which an author hides; a
+ {17}message that has waited can hide among fewer\)
  {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build [0-9a-f]{16}
- {17}properties without a case: [a-z-]+(,\s+[a-z-]+)*
  {17}every expectation held
 5 passed, 0 failed
 $",
@@ -288,6 +291,10 @@ fn help_is_grouped_and_wrapped() {
     let run = here.exits("run -h", 0);
     run.fits();
     assert!(run.out.split("\n\n").all(|group| group.matches("\n      --").count() <= 9), "{}", run.out);
+    assert!(run.out.contains("--report") && !run.out.contains("--defect"), "{}", run.out);
+    has(&here.exits("run --help", 0).out, "--defect");
+    let short = here.exits("-h", 0).out;
+    assert!(short.contains("\n  explain ") && !short.contains("\n  shrink "), "{short}");
     has(&here.exits("--color always --help", 0).out, "\x1b[");
     has(&here.exits("run --color=always --help", 0).out, "\x1b[");
 }
@@ -316,10 +323,12 @@ fn assert_written(folder: &Folder, files: &[&str]) {
 }
 
 impl Said {
-    /// No line is longer than 100 characters, except for the commands to copy in a cluster of failures.
+    /// No line is longer than 80 characters, except for the commands to copy.
     fn fits(&self) {
-        for line in self.out.lines().chain(self.err.lines()).filter(|line| !line.contains("smallest: ")) {
-            assert!(console::measure_text_width(line) <= 100, "{line}");
+        let is_command =
+            |line: &str| line.contains("smallest: ") || line.trim_start().starts_with("zipnet-sim ");
+        for line in self.out.lines().chain(self.err.lines()).filter(|line| !is_command(line)) {
+            assert!(console::measure_text_width(line) <= 80, "{line}");
         }
     }
 }

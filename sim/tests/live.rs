@@ -200,7 +200,7 @@ fn a_procedure_that_is_seen_to_go_well_holds_and_says_what_was_left_out() {
     let text = stage.passes();
     assert!(text.contains("\n   PASS ["), "{text}");
     assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
-    assert!(text.contains("not controlled: the fault jump (clock)"), "{text}");
+    assert!(text.contains("the fault jump (clock)"), "{text}");
     assert_eq!(text.lines().last(), Some("1 passed, 0 failed"));
     let result = RunResult::from_line(&stage.artefact("result.json")).unwrap();
     assert!(result.live && result.verdict == Verdict::Held && result.counts.starts == 5);
@@ -351,7 +351,7 @@ fn a_simulation_says_that_it_imitates_an_upgrade_and_takes_no_binaries() {
     for flag in ["--bin-dir", "--upgrade-from"] {
         has(&run(&[flag, "no-such-folder"]).exits(2).all(), "need --live");
     }
-    has(&run(&[]).exits(0).out, "1 run only imitated an upgrade");
+    has(&run(&[]).exits(0).out, "Upgrades were only imitated");
     has(&fs::read_to_string(&statement).unwrap(), "the upgrade was only imitated");
 }
 

@@ -117,10 +117,12 @@ pub(crate) fn has(text: &str, part: &str) {
     has_all(text, &[part]);
 }
 
+/// A space in a part may be where a line was wrapped.
 #[track_caller]
 pub(crate) fn has_all(text: &str, parts: &[&str]) {
+    let unwrapped = Vec::from_iter(text.lines().map(str::trim_start)).join(" ");
     for part in parts {
-        assert!(text.contains(part), "{part:?} is missing in:\n{text}");
+        assert!(text.contains(part) || unwrapped.contains(part), "{part:?} is missing in:\n{text}");
     }
 }
 

@@ -10,6 +10,7 @@ pub mod audit_log;
 pub mod baseline;
 pub mod blocks;
 pub mod broadcast;
+mod caveat;
 mod clusters;
 pub mod coverage;
 pub mod delivery;
@@ -28,6 +29,7 @@ mod unchecked;
 pub(crate) mod verdict;
 pub mod words;
 
+pub use caveat::Caveat;
 pub use clusters::{ClusterResult, FailedCheck, FailedRun, Trend};
 pub use exit::Exit;
 pub use items::{Item, Items};

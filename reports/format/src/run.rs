@@ -131,6 +131,10 @@ pub struct RunResult {
     /// What the run left out or only imitated, such as a disk fault on real processes, or another release in a simulation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_controlled: Vec<String>,
+    /// The operators that had resigned while rounds went on, each named by its first server. Only a `min_operators`
+    /// below the number of operators allows that.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub resigned_operators: BTreeSet<String>,
     /// What would have failed a strict scenario, by its kind.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub warnings: BTreeMap<String, String>,

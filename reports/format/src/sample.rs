@@ -61,6 +61,7 @@ pub(crate) fn run() -> RunResult {
         tuning: [("snapshot_every".into(), 20)].into(),
         strike: Some("server-1 is frozen in the step swap.".into()),
         not_controlled: vec!["the network".into()],
+        resigned_operators: [].into(),
         failure: Some(Failure {
             property: "floor".into(),
             event: 4_095,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::coverage::Coverage;
 use crate::run::{Counts, LineError};
-use crate::{ClusterResult, Exit, Item, Mode, RunResult, Scope, Seconds, Verdict};
+use crate::{Caveat, ClusterResult, Exit, Item, Mode, RunResult, Scope, Seconds, Verdict};
 
 /// The format version of all lines. It is raised when a field is removed or changes its meaning.
 pub(crate) const SCHEMA: u32 = zipnet_facts::formats::RESULTS.version;
@@ -71,6 +71,9 @@ pub struct ScenarioResult {
     pub seeds: u64,
     /// The number of runs, including those with a planted defect.
     pub runs: u64,
+    /// The further runs that `--event-budget` has left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub runs_left_out: Option<u64>,
     /// Runs without a planted defect that held.
     pub held: u64,
     /// Runs that were repeated, with identical events.
@@ -108,6 +111,9 @@ pub struct ScenarioResult {
     /// The items that had no effect or case in any run, but only cause a warning. The others are findings.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub without_effect: Vec<Item>,
+    /// Everything that a pass does not cover, including `not_controlled`, `without_effect` and the warnings of its runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_covered: Vec<Caveat>,
     /// The failures of the scenario as a whole. The failure of a single run is in that run's line.
     #[serde(default)]
     pub findings: Vec<Finding>,

@@ -12,13 +12,14 @@ use crate::events::{Events, Focus};
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, markdown, markdown_code, printable};
 pub use crate::words::{counted, counted_len, time};
-use crate::{Failure, RunResult, Seconds, StepOutcome, Verdict};
+use crate::{Caveat, Failure, RunResult, Seconds, StepOutcome, Verdict};
 
 mod causes;
 mod detail;
 mod diagram;
 mod failures;
 mod navigation;
+mod not_covered;
 mod overview;
 mod spread;
 mod statement;
@@ -27,6 +28,7 @@ mod viewer;
 
 use causes::Causes;
 use diagram::End;
+pub use not_covered::{CaveatGroup, NAMED_MAX, NOT_COVERED, Occurrence};
 use overview::Checked;
 use spread::Spreads;
 pub use trace::of_trace;
@@ -75,8 +77,8 @@ pub struct Report {
     properties: BTreeMap<String, Checked>,
     /// The text of each scenario file.
     sources: BTreeMap<String, String>,
-    /// By scenario file: what its runs warn of.
-    warnings: BTreeMap<String, Vec<String>>,
+    /// By scenario file: the warnings that its result line does not have.
+    added_warnings: BTreeMap<String, Vec<Caveat>>,
     /// By scenario file and seed: the kept trace, relative to the page.
     traces: BTreeMap<(String, u64), String>,
     /// The same for the pages that show these traces.
@@ -121,12 +123,10 @@ impl Report {
     }
 
     /// Adds the warnings of a scenario's runs.
+    #[deprecated(note = "put them into `ScenarioResult::not_covered`")]
     pub fn add_warnings(&mut self, scenario: &str, warnings: &[String]) {
-        self.warnings.entry(scenario.to_owned()).or_default().extend_from_slice(warnings);
-    }
-
-    fn warnings_of(&self, scenario: &ScenarioResult) -> &[String] {
-        self.warnings.get(&scenario.scenario).map_or(&[], Vec::as_slice)
+        let caveats = warnings.iter().map(|text| Caveat::warning(text));
+        self.added_warnings.entry(scenario.to_owned()).or_default().extend(caveats);
     }
 
     /// Adds the result of one run.
@@ -263,6 +263,7 @@ impl Report {
             }
             main {
                 (self.failed())
+                (self.not_covered_html())
                 (self.overview())
                 (self.properties())
                 (self.anonymity())
@@ -332,7 +333,7 @@ impl Report {
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
                 summary { span class=(class(&scenario.outcome)) { (self.label_of(scenario)) } " " (scenario.title)
-                    @if let count @ 1.. = self.warnings_of(scenario).len() { " (" (counted_len(count, "warning")) ")" }
+                    @if let count @ 1.. = self.caveats_of(scenario).filter(|it| it.is_warning()).count() { " (" (counted_len(count, "warning")) ")" }
                 }
                 // A link to an element inside opens the details.
                 p id=(scenario.name) {
@@ -344,13 +345,8 @@ impl Report {
                 @for finding in &scenario.findings {
                     p class="failed" { (finding) " (line " (finding.line) ")" }
                 }
-                @for warning in self.warnings_of(scenario) { p { b { "Warning: " } (warning) } }
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
                 @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
-                @for line in scenario.scope.unchecked.lines() { p { (capitalized(&line)) "." } }
-                @if !scenario.not_controlled.is_empty() {
-                    p { "Not controlled: " (scenario.not_controlled.join(", ")) "." }
-                }
                 @if let Some(runs) = runs { (procedure(&runs.stages)) }
                 (expectations(scenario, runs))
                 @if let Some(runs) = runs { (runs.spreads.show(scenario)) }
@@ -390,11 +386,6 @@ impl Report {
                     .iter()
                     .map(|cause| format!("- **{name}**: {}", markdown(cause))),
             );
-            lines.extend(
-                self.warnings_of(scenario)
-                    .iter()
-                    .map(|it| format!("- **{name}**, warning: {}", markdown(it))),
-            );
         }
         let of_whole = self.sweeps.iter().flat_map(|sweep| &sweep.findings);
         lines.extend(of_whole.map(|finding| format!("- {}", markdown(&finding.to_string()))));
@@ -417,6 +408,7 @@ impl Report {
             )
         }));
         lines.push(String::new());
+        lines.extend(self.not_covered_markdown());
         lines.join("\n")
     }
 }

@@ -52,7 +52,7 @@ enum Command {
     /// Example: zipnet-sim run scenarios --seeds 100 --traces out/traces
     ///
     /// With --live, the same procedures run on real processes on this machine, in real time. What only a simulation can
-    /// control (disks, clocks, other builds, Byzantine nodes) is skipped and listed as "not controlled". A scenario that
+    /// control (disks, clocks, other builds, Byzantine nodes) is skipped, and the summary lists it. A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
     Run(RunFlags),
     /// Simulate the slot and coded layouts at several loads, and plot the share of messages that land.

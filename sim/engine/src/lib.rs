@@ -15,6 +15,7 @@
 //! | `run` | the parts of a run, and the polling loop |
 //! | `expectations` | `always`, `eventually` and `sometimes` |
 //! | `measurements` | counters, and the metrics that have a threshold |
+//! | `resignations` | the operators without whom rounds went on |
 //! | `conditions` | whether a condition holds, and why not |
 //! | `queries` | the questions that conditions and checks share |
 //! | `faults`, `workloads` | background faults and traffic |
@@ -47,6 +48,7 @@ mod observed;
 mod procedure;
 mod processes;
 mod queries;
+mod resignations;
 mod run;
 mod select;
 mod selectors;

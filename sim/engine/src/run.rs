@@ -17,6 +17,7 @@ use crate::failure::{Failures, Finding, StepResult, Timeline};
 use crate::faults::Faults;
 use crate::measurements::Measurements;
 use crate::processes::Processes;
+use crate::resignations::Resignations;
 use crate::site::cast::NodeId;
 use crate::site::{Later, Site};
 use crate::state::{Caveats, Machines, Messages, Phase, Progress};
@@ -34,6 +35,7 @@ pub(crate) struct Run<'a, S> {
     pub(crate) timeline: Timeline,
     pub(crate) caveats: Caveats,
     pub(crate) measurements: Measurements,
+    pub(crate) resignations: Resignations,
     pub(crate) expectations: Expectations<'a>,
     workloads: Workloads,
 }
@@ -49,6 +51,7 @@ impl<'a, S: Site> Run<'a, S> {
             timeline: Timeline::default(),
             caveats: Caveats::default(),
             measurements: Measurements::default(),
+            resignations: Resignations::default(),
             expectations: Expectations::new(scenario),
             workloads: Workloads::new(chance),
             cluster: Cluster::new(site),
@@ -114,6 +117,7 @@ impl<'a, S: Site> Run<'a, S> {
         self.processes().drain_events()?;
         let now = self.now();
         self.measurements.count_idle_time(&self.cluster);
+        self.resignations.poll(&self.cluster, &self.machines);
         self.check_limits(now)?;
 
         let (mut processes, faults) = self.processes_and_faults();

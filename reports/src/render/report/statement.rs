@@ -6,7 +6,7 @@ use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::Report;
-use crate::{Build, ScenarioResult, Verdict};
+use crate::{Build, Caveat, ScenarioResult, Verdict};
 
 impl Report {
     /// An unsigned statement with the predicate `test-result` about the builds that made the runs. It is `PASSED` only
@@ -40,6 +40,7 @@ impl Report {
                 "properties_without_case": scope.unchecked.without_case,
                 "not_controlled": scenario.not_controlled,
                 "without_effect": Vec::from_iter(scenario.without_effect.iter().map(ToString::to_string)),
+                "not_covered": Vec::from_iter(self.caveats_of(scenario)),
             });
             if !scope.unchecked.previous_unjudged.is_empty() {
                 annotations["previous_release"] = json!({
@@ -65,6 +66,12 @@ impl Report {
                 self.scenarios.iter().filter(|scenario| (scenario.outcome == Verdict::Held.name()) == held);
             such.map(|scenario| scenario.scenario.as_str()).collect()
         };
+        // Nearly every scenario has a property without a case, such as those about attestation.
+        let is_warned = |scenario: &&ScenarioResult| {
+            scenario.outcome == Verdict::Held.name()
+                && self.caveats_of(scenario).any(|caveat| caveat.kind != Caveat::PROPERTY_WITHOUT_CASE)
+        };
+        let warned = self.scenarios.iter().filter(is_warned).map(|scenario| &scenario.scenario);
         let (_, held) = self.outcome();
         let statement = json!({
             "_type": "https://in-toto.io/Statement/v1",
@@ -74,6 +81,7 @@ impl Report {
                 "result": if held { "PASSED" } else { "FAILED" },
                 "configuration": configuration.collect::<Vec<_>>(),
                 "passedTests": tests(true),
+                "warnedTests": warned.collect::<Vec<_>>(),
                 "failedTests": tests(false),
             },
         });

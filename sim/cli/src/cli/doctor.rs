@@ -45,7 +45,7 @@ pub(crate) fn examine(out: &Path) -> Exit {
 }
 
 fn row(status: &str, what: &str, text: &str) {
-    to_stdout(&terminal::wrap_row(&format!("{status:6}{what:15}"), text));
+    to_stdout(&terminal::wrap(&format!("{status:6}{what:15}"), text));
 }
 
 /// The target of one simulated run, in MiB.

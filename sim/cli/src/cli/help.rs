@@ -1,4 +1,4 @@
-//! What clap does not derive: commands grouped by task, the table of exit codes, and colour in help and errors.
+//! What clap does not derive: commands grouped by task, a shorter `-h`, the table of exit codes, and colour in help and errors.
 
 use std::ffi::OsString;
 
@@ -14,6 +14,32 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Debug a failure", &["show", "explain", "shrink", "replay", "diff"]),
     ("Inspect traces and logs", &["explore", "query", "export", "conform"]),
     ("About this program", &["doctor", "build-info", "help"]),
+];
+
+/// The commands that `-h` shows: those that it takes to run scenarios in CI, and to understand a failure.
+const BASIC_COMMANDS: &[&str] = &["run", "merge", "init", "check", "show", "explain", "replay"];
+
+/// The flags of `run` that only `--help` shows.
+const ADVANCED_FLAGS: &[&str] = &[
+    "send-as-join",
+    "hardened",
+    "layout",
+    "releases",
+    "event-budget",
+    "swarm",
+    "until-saturated",
+    "unlink",
+    "control",
+    "defect",
+    "check-determinism",
+    "fail-fast",
+    "live",
+    "bin-dir",
+    "upgrade-from",
+    "baseline",
+    "save-baseline",
+    "out",
+    "trace-all",
 ];
 
 /// In the order in which they take precedence.
@@ -37,20 +63,28 @@ const NUMERIC: [&str; 4] = ["TIME", "EVENT|TIME", "N|A..B", "I/N"];
 pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
     let mut command = command
         .color(color(arguments))
-        .max_term_width(terminal::TABLE_WIDTH_MAX)
-        .mut_subcommands(|subcommand| subcommand.mut_args(take_negative_values));
+        .max_term_width(terminal::WIDTH_MAX)
+        .mut_subcommands(|subcommand| subcommand.mut_args(take_negative_values))
+        .mut_subcommand("run", |run| run.mut_args(hide_if_advanced));
     // Adds the `help` command.
     command.build();
     let style = *command.get_styles().get_header();
     let heading = |title: &str| format!("{style}{title}:{style:#}\n");
     let literal = *command.get_styles().get_literal();
     let row = |name: &str, width: usize, text: &str| {
-        terminal::wrap_row(&format!("  {literal}{name:width$}{literal:#}  "), text) + "\n"
+        terminal::wrap(&format!("  {literal}{name:width$}{literal:#}  "), text) + "\n"
     };
 
     let mut template = String::from("{about-with-newline}\n{usage-heading} {usage}\n\n");
-    let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
+    let shows_all = arguments.iter().skip(1).any(|word| word == "--help" || word == "help");
+    let is_shown = |name: &&str| shows_all || BASIC_COMMANDS.contains(name);
+    let shown = GROUPS.iter().flat_map(|(_, names)| *names).copied().filter(is_shown);
+    let width = shown.map(str::len).max().unwrap_or(0);
     for (title, names) in GROUPS {
+        let names = Vec::from_iter(names.iter().copied().filter(is_shown));
+        if names.is_empty() {
+            continue;
+        }
         template += &heading(title);
         for subcommand in names.iter().filter_map(|name| command.find_subcommand(name)) {
             let about = match subcommand.get_name() {
@@ -61,6 +95,9 @@ pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
         }
         template += "\n";
     }
+    if !shows_all {
+        template += "`zipnet-sim --help` lists all commands.\n\n";
+    }
     template += &(heading("Options") + "{options}\n");
     for (title, codes) in
         [("Exit codes (first match wins)", RESULT_CODES), ("Exit codes before anything runs", USAGE_CODES)]
@@ -70,6 +107,11 @@ pub(super) fn complete(command: Command, arguments: &[OsString]) -> Command {
     }
     template += &format!("\n{}  zipnet-sim run --builtin cold-start\n", heading("Get started"));
     command.help_template(template)
+}
+
+fn hide_if_advanced(argument: Arg) -> Arg {
+    let is_advanced = argument.get_long().is_some_and(|name| ADVANCED_FLAGS.contains(&name));
+    argument.hide_short_help(is_advanced)
 }
 
 /// Otherwise clap takes the `-1` of `--seed -1` for a flag, and suggests `-- -1`, which does not work either.
@@ -109,6 +151,14 @@ mod tests {
         commands.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, commands, "GROUPS in cli/help.rs must list each command once");
+    }
+
+    #[test]
+    fn the_short_help_selects_only_what_exists() {
+        let command = complete(Cli::command(), &[]);
+        assert!(BASIC_COMMANDS.iter().all(|name| command.find_subcommand(name).is_some()));
+        let flags = command.find_subcommand("run").unwrap().get_arguments();
+        assert_eq!(flags.filter(|flag| flag.is_hide_short_help_set()).count(), ADVANCED_FLAGS.len());
     }
 
     #[test]

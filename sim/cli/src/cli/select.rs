@@ -90,14 +90,14 @@ pub(super) fn list(flags: &SelectFlags) -> Result<Exit, Exit> {
     let scenarios = select(flags)?;
     let width = scenarios.iter().map(|scenario| shown(scenario).chars().count()).max().unwrap_or(0);
     let title = |scenario: &Selected| printable(&one_line(&scenario.title));
-    let room = terminal::width().min(terminal::TABLE_WIDTH_MAX);
+    let room = terminal::width();
     // Scripts get one line for each scenario, however long.
     let is_too_wide = console::user_attended()
         && scenarios.iter().any(|scenario| width + 2 + console::measure_text_width(&title(scenario)) > room);
     for scenario in &scenarios {
         match flags.format {
             Format::Human if is_too_wide => {
-                to_stdout(&format!("{}\n{}", shown(scenario), terminal::wrap_row("    ", &title(scenario))))
+                to_stdout(&format!("{}\n{}", shown(scenario), terminal::wrap("    ", &title(scenario))))
             }
             Format::Human => to_stdout(&format!("{:width$}  {}", shown(scenario), title(scenario))),
             Format::Json => to_stdout(

@@ -144,11 +144,14 @@ pub(crate) fn has_passed(task: &Task, property: &str) -> bool {
     is_checked && is_whole && judge(task, None).findings.iter().all(|finding| finding.property != property)
 }
 
-/// How many checks over all seeds were not made, because of `--seed` or a mode that changes the runs.
-pub(crate) fn skipped_checks(task: &Task) -> usize {
+/// The ids of the checks over all seeds that were not made, because of `--seed` or a mode that changes the runs.
+pub(crate) fn skipped_checks(task: &Task) -> Vec<&str> {
+    if task.judged_over_seeds || task.scenario.canary.is_some() {
+        return Vec::new();
+    }
     let Selected { sometimes, faults, thresholds, .. } = &task.scenario;
-    let is_skipped = !task.judged_over_seeds && task.scenario.canary.is_none();
-    if is_skipped { sometimes.len() + faults.len() + thresholds.len() } else { 0 }
+    let demands = sometimes.iter().chain(faults).map(|demand| demand.id.as_str());
+    demands.chain(thresholds.iter().map(|threshold| threshold.id.as_str())).collect()
 }
 
 /// A finding about the scenario as a whole, which has no line of its own.

@@ -1,7 +1,8 @@
 //! What a sweep prints while it runs, and the files that it writes at the end.
 //!
 //! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
-//! - [`failure`]: a run that failed; [`warnings`]: what passing runs have left behind.
+//! - [`failure`]: a run that failed.
+//! - [`caveats`]: what a pass does not cover; [`warnings`]: the warnings among that.
 //! - [`page`]: the diagrams and traces of the HTML report.
 //! - [`progress`]: the progress bar.
 //! - [`junit`], [`github`]: output for CI systems.
@@ -11,15 +12,16 @@ use std::path::Path;
 use std::{fs, io};
 
 use zipnet_reports::coverage::Coverage;
+use zipnet_reports::report::{NAMED_MAX, NOT_COVERED};
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
-    Build, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope, Seconds,
-    Suite, SweepResult, Verdict,
+    Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope,
+    Seconds, Suite, SweepResult, Verdict,
 };
 use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_world::util::count;
 
-use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together, skipped_checks};
+use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together};
 use super::process::{Job, Outcome, Part};
 use super::task::Task;
 use super::variant::Variant;
@@ -30,6 +32,7 @@ use crate::sweep::one;
 use crate::ui::streams::{Format, colored_to_stderr, colored_to_stdout, json_to_stdout, to_stderr};
 use crate::ui::{output, terminal};
 
+mod caveats;
 mod counters;
 mod failure;
 mod github;
@@ -43,7 +46,7 @@ mod warnings;
 use counters::Sums;
 pub(crate) use failure::{describe, gloss};
 pub(crate) use github::annotate;
-use lines::{INDENT, Label, Layout, short_time, verbatim};
+use lines::{Label, Layout, short_time, verbatim};
 use progress::Progress;
 use summary::Tally;
 
@@ -86,12 +89,12 @@ pub(crate) struct Reporter<'o> {
     results: String,
     /// Further lines of the summary, about what was covered.
     covered: Vec<String>,
-    /// How many scenarios have warnings.
-    warned: u64,
     /// The smallest anonymity set so far, and the first scenario that had it.
     smallest_set: Option<(u64, String)>,
     /// How long the slowest shard took, if shards are merged.
     shard_time: Option<Seconds>,
+    /// How the names of all scenarios begin because of flags such as `--recommended`, which the summary names once.
+    shared_prefix: String,
     layout: Layout,
     progress: Progress,
 }
@@ -103,7 +106,9 @@ impl<'o> Reporter<'o> {
             Format::Human => console::colors_enabled(),
             Format::Json => console::colors_enabled_stderr(),
         };
-        let names = tasks.iter().map(|task| task.scenario.name.as_str());
+        let shared_prefix = shared_prefix(tasks);
+        let names = tasks.iter().filter_map(|task| task.scenario.name.strip_prefix(&shared_prefix));
+        let layout = Layout::new(terminal::width(), has_color, names);
         let is_for_tools =
             options.statement.is_some() || options.results.is_some() || options.format == Format::Json;
         let build = if is_for_tools { about::build_with_sha256() } else { about::build().clone() };
@@ -127,10 +132,10 @@ impl<'o> Reporter<'o> {
             findings: Vec::new(),
             results: String::new(),
             covered: Vec::new(),
-            warned: 0,
             smallest_set: None,
             shard_time: None,
-            layout: Layout::new(terminal::width(), has_color, names),
+            shared_prefix,
+            layout,
             progress: Progress::new(options.wall_budget),
         }
     }
@@ -209,7 +214,8 @@ impl<'o> Reporter<'o> {
         }
         if self.options.format == Format::Human {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
-            let title = format!("{} seed {}{}", task.scenario.name, result.seed, gloss(result));
+            let title =
+                format!("{} seed {}{}", self.shown_name(&task.scenario.name), result.seed, gloss(result));
             let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
             lines.extend(trace.map(|it| verbatim(&format!("zipnet-sim show {}", one::quoted_path(&it)))));
             self.line(&(lines.join("\n") + "\n"));
@@ -246,7 +252,6 @@ impl<'o> Reporter<'o> {
         }
         let elapsed: Seconds = self.watch.elapsed().into();
         self.scope = scope(tasks);
-        self.covered.extend(describe_unchecked(tasks, &self.scope));
         self.clusters = memory::clusters(tasks, self.options.previous.as_ref());
         self.page.add(&self.last_line(cut, elapsed));
         if let Some(path) = &self.options.statement {
@@ -288,12 +293,6 @@ impl<'o> Reporter<'o> {
         }
         if self.tally.lacking > 0 {
             self.suites.push(junit::of_whole(&self.findings, reason.unwrap_or_else(|| self.outcome())));
-        }
-        self.covered
-            .extend(describe_left_out(tasks.iter().map(|task| task.left_out).fold(0, u64::saturating_add)));
-        let skipped: usize = tasks.iter().map(skipped_checks).sum();
-        if skipped > 0 {
-            self.covered.push(format!("{} over all seeds skipped", counted_len(skipped, "check")));
         }
     }
 
@@ -360,6 +359,7 @@ impl<'o> Reporter<'o> {
     fn summary(&self, cut: Option<&str>, elapsed: Seconds) -> String {
         let (layout, tally) = (self.layout, &self.tally);
         let mut lines = vec![String::new()];
+        lines.extend(self.not_covered());
         let clusters = self.page.unexpected();
         if clusters.runs() > 1 || self.clusters.iter().any(|cluster| cluster.trend.is_some()) {
             for line in clusters.to_string().lines() {
@@ -377,18 +377,16 @@ impl<'o> Reporter<'o> {
             counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
         );
         let label = if self.shard_time.is_some() { "incomplete" } else { "stopped early" };
-        let warned = (self.warned > 0).then(|| format!("{} with warnings", counted(self.warned, "scenario")));
         let stopped = cut.map(|reason| format!("{label}: {reason}"));
         let anonymity = self.smallest_set.as_ref().map(|(size, name)| match tally.scenarios {
             1 => describe_set(*size),
-            _ => format!("{}, in {name}", describe_set(*size)),
+            _ => format!("{}, in {}", describe_set(*size), self.shown_name(name)),
         });
         lines.extend(
             counts
                 .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
                 .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
-                .chain(warned)
                 .chain(stopped)
                 .chain([self.outcome()])
                 .map(|line| layout.continued(&line)),
@@ -399,6 +397,30 @@ impl<'o> Reporter<'o> {
         // CI scripts read this line.
         lines.push(format!("{} passed, {} failed", tally.passed(), tally.failed()));
         lines.join("\n")
+    }
+
+    /// The list of what a pass does not cover, and an empty line. Nothing if the list is empty.
+    fn not_covered(&self) -> Vec<String> {
+        let groups = self.page.not_covered();
+        if groups.is_empty() {
+            return Vec::new();
+        }
+        let named_max = if self.options.verbose { usize::MAX } else { NAMED_MAX };
+
+        let mut lines = vec![format!("{NOT_COVERED}:")];
+        for group in groups {
+            lines.push(self.layout.bullet(&group.heading()));
+            let texts =
+                group.occurrences.iter().map(|it| it.describe(named_max, |name| self.shown_name(name)));
+            lines.extend(texts.filter(|text| !text.is_empty()).map(|text| self.layout.below_bullet(&text)));
+        }
+        lines.push(String::new());
+        lines
+    }
+
+    /// A scenario's name without the prefix that all have.
+    fn shown_name<'n>(&self, name: &'n str) -> &'n str {
+        name.strip_prefix(&self.shared_prefix).unwrap_or(name)
     }
 
     fn scenario(&mut self, task: &Task, cut: Option<&str>) {
@@ -423,22 +445,19 @@ impl<'o> Reporter<'o> {
         let mut own = Tally::default();
         own.add(task, &judgement);
         let time = self.shard_time.map_or(elapsed, |_| task.results().map(|result| result.wall_s).sum());
-        let first =
-            self.layout.scenario(judgement.exit, time, &task.scenario.name, &own.column(task.planned()));
+        let name = self.shown_name(&task.scenario.name);
+        let first = self.layout.scenario(judgement.exit, time, name, &own.column(task.planned()));
         // Those that were only stopped early need no second mention.
         if own.has_failures() {
             self.recap.push(first.clone());
         }
-        let mut lines = [vec![first], self.details(task, &judgement, &sums, coverage)].concat();
-        let mut warnings = warnings::of(&Vec::from_iter(task.sweep.results()));
-        warnings.extend(warnings::of_items(&judgement.without_effect));
-        self.warned += u64::from(!warnings.is_empty());
-        self.page.add_warnings(&task.scenario.path, &warnings);
-        for warning in &warnings {
+        let text = [vec![first], self.details(task, &judgement, &sums, coverage)].concat().join("\n");
+
+        let scope = scope(core::slice::from_ref(task));
+        let not_covered = caveats::of(task, &judgement, &scope.unchecked);
+        for warning in not_covered.iter().filter_map(Caveat::warning_text) {
             self.progress.suspend(|| github::warn(&task.scenario.path, warning));
-            lines.extend(format!("warning: {warning}").lines().map(|line| terminal::wrap_item(INDENT, line)));
         }
-        let text = lines.join("\n");
 
         let held = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
         let line = Line::Scenario(Box::new(ScenarioResult {
@@ -448,9 +467,10 @@ impl<'o> Reporter<'o> {
             text: about::digest(task.scenario.text.as_bytes()),
             outcome: outcome_word(judgement.exit).to_owned(),
             mode: task.mode.clone(),
-            scope: scope(core::slice::from_ref(task)),
+            scope,
             seeds: count(seeds(task)),
             runs: count(task.runs()),
+            runs_left_out: (task.left_out > 0).then_some(task.left_out),
             held: count(held),
             repeated: own.repeated,
             simulated_s: sums.simulated,
@@ -470,6 +490,7 @@ impl<'o> Reporter<'o> {
             }),
             not_controlled: sums.not_controlled,
             without_effect: judgement.without_effect,
+            not_covered,
             findings: judgement.findings,
         }));
         self.page.add(&line);
@@ -486,11 +507,7 @@ impl<'o> Reporter<'o> {
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
             prose.extend(smallest_set(task).map(|size| format!("{} {SET_LIMIT}", describe_set(size))));
-            prose.extend(scope(core::slice::from_ref(task)).unchecked.lines());
             prose.extend(sums.rates());
-        }
-        if self.options.unlink && !task.scenario.has_messages {
-            prose.push("not compared: --unlink needs a workload or a `publish` step".to_owned());
         }
         if task.until_saturated {
             prose.push(coverage.to_string());
@@ -500,9 +517,6 @@ impl<'o> Reporter<'o> {
             let old: u64 = previous().map(|it| it.processes).sum();
             let all = old + previous().map(|it| it.other_processes).sum::<u64>();
             prose.push(format!("{old} of {all} processes ran release {:.8}", first.commit));
-        }
-        if !sums.not_controlled.is_empty() {
-            prose.push(format!("not controlled: {}", sums.not_controlled.join(", ")));
         }
         // A finding about the hunt says the same at more length.
         let hunt =
@@ -594,22 +608,16 @@ fn smallest_set(task: &Task) -> Option<u64> {
     task.sweep.results().filter_map(RunResult::smallest_anonymity_set).min()
 }
 
-/// The properties that were off or had no case. If only some scenarios turn properties off, it says how many.
-fn describe_unchecked(tasks: &[Task], scope: &Scope) -> Vec<String> {
-    let mut lines = Vec::from_iter(scope.unchecked.lines());
-    let waiving = tasks.iter().filter(|task| task.sweep.results().any(|run| !run.waived.is_empty())).count();
-    if let Some(off) = lines.first_mut().filter(|_| (1..tasks.len()).contains(&waiving)) {
-        *off = format!("in {waiving} of {} scenarios, {off}", tasks.len());
-    }
-    lines
+/// The prefix that the variant gives to the names of all scenarios. Empty if they differ in their variants.
+fn shared_prefix(tasks: &[Task]) -> String {
+    let prefix = |task: &Task| Variant::split(Path::new(&task.scenario.path)).0.prefix('-');
+    let mut prefixes = BTreeSet::from_iter(tasks.iter().map(prefix));
+    if prefixes.len() == 1 { prefixes.pop_first().unwrap_or_default() } else { String::new() }
 }
 
-fn describe_left_out(runs: u64) -> Option<String> {
-    (runs > 0).then(|| format!("the event budget left out {}", counted(runs, "run")))
-}
-
-/// What the smallest anonymity set does not measure.
-const SET_LIMIT: &str = "(of a round; a message that has waited can hide among fewer)";
+/// What the smallest anonymity set measures, and what it does not.
+const SET_LIMIT: &str =
+    "(the clients of one round, among which an author hides; a message that has waited can hide among fewer)";
 
 fn describe_set(size: u64) -> String {
     format!("smallest anonymity set: {}", counted(size, "client"))

@@ -94,6 +94,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         checked: BTreeMap::new(),
         steps: Vec::new(),
         not_controlled: Vec::new(),
+        resigned_operators: [].into(),
         failure: None,
         checkpoints: Vec::new(),
         choices: Vec::new(),

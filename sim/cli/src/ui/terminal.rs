@@ -6,10 +6,7 @@ use textwrap::{Options, WordSplitter};
 use zipnet_reports::words::printable;
 
 /// The widest that output gets, and its width without a terminal.
-const WIDTH_MAX: usize = 100;
-
-/// The widest that a table gets, also without a terminal.
-pub(crate) const TABLE_WIDTH_MAX: usize = 80;
+pub(crate) const WIDTH_MAX: usize = 80;
 
 /// Text is not wrapped to less than this, however narrow the terminal is.
 const WIDTH_MIN: usize = 40;
@@ -35,12 +32,8 @@ pub(crate) fn wrap_item(lead: &str, text: &str) -> String {
     fill(width(), lead, 2, text)
 }
 
-/// [`wrap`] for a row of a table, whose last cell is `text`.
-pub(crate) fn wrap_row(lead: &str, text: &str) -> String {
-    fill(width().min(TABLE_WIDTH_MAX), lead, 0, text)
-}
-
-fn fill(width: usize, lead: &str, hanging: usize, text: &str) -> String {
+/// [`wrap_to`], with further lines indented by `hanging` more.
+pub(crate) fn fill(width: usize, lead: &str, hanging: usize, text: &str) -> String {
     let words = text.trim_start_matches(' ');
     // A line that fits keeps all its spaces, since it may continue the last column of a table.
     let fits = console::measure_text_width(lead) + console::measure_text_width(text) <= width;

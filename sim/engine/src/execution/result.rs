@@ -96,6 +96,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
         tuning: if outcome.live { BTreeMap::new() } else { tuning(scenario) },
         strike: None,
         not_controlled,
+        resigned_operators: run.resignations.tolerated().map(|it| site.cast().name(it).to_owned()).collect(),
         warnings: run.caveats.warnings().clone(),
         failure,
         checkpoints: outcome.checkpoints,

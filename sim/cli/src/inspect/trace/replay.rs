@@ -178,11 +178,11 @@ fn at_event(job: &Job, event: u64, only: Option<&String>) -> Result<Exit, Exit> 
 /// Wraps a line of a status behind its first column, or else behind its first word.
 fn status_row(line: &str) -> String {
     /// A peer id has 64 digits, and must fit behind the lead.
-    const LEAD_MAX: usize = terminal::TABLE_WIDTH_MAX - 64;
+    const LEAD_MAX: usize = terminal::WIDTH_MAX - 64;
     let gap = line.find("  ").or_else(|| line.find(' ')).unwrap_or(0);
     let start = line.len() - line[gap..].trim_start().len();
     let (lead, text) = line.split_at(if start <= LEAD_MAX { start } else { 0 });
-    terminal::wrap_row(lead, text)
+    terminal::wrap(lead, text)
 }
 
 /// Prints where a replay diverged from its trace.

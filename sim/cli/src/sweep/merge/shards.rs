@@ -166,6 +166,9 @@ pub(super) fn task(scenario: &Selected, shards: &[&Shard]) -> Task {
     let runs = shards.iter().filter_map(|shard| shard.runs.get(&scenario.path)).flatten();
     let mut task = Task::of_runs(scenario.clone(), &options, runs.cloned().collect());
     task.mode = mode.clone();
+
+    let lines = shards.iter().flat_map(|shard| &shard.scenarios).filter(|it| it.scenario == scenario.path);
+    task.left_out = lines.filter_map(|line| line.runs_left_out).fold(0, u64::saturating_add);
     task
 }
 

@@ -117,10 +117,7 @@ mod tests {
         (failure.detail, failure.reproduce) = ("word ".repeat(300), command.clone());
         let text = describe(&result);
         let (prose, last) = text.rsplit_once('\n').unwrap();
-        assert!(
-            prose.lines().all(|line| line.len() <= 100) && prose.matches("word").count() == 300,
-            "{text}"
-        );
+        assert!(prose.lines().all(|line| line.len() <= 80) && prose.matches("word").count() == 300, "{text}");
         assert_eq!(last.trim(), command);
         assert!(unwrapped(&result).contains(&"word ".repeat(300)));
     }

@@ -1,7 +1,7 @@
 //! A scenario as a JUnit test suite, with a case for each seed.
 
 use zipnet_reports::Outcome as CaseOutcome;
-use zipnet_reports::words::one_line;
+use zipnet_reports::words::{counted, one_line};
 use zipnet_reports::{Case, Finding, RunResult, Seconds, Suite, Verdict};
 
 use super::failure;
@@ -27,14 +27,15 @@ pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Su
         let name = format!("without {}", hunt.planted.defect);
         cases.push(Case { name, outcome, wall, properties, attachment: None });
     }
-    if let Some(message) = super::describe_left_out(task.left_out) {
+    if task.left_out > 0 {
+        let message = format!("the event budget left out {}", counted(task.left_out, "run"));
         let (name, outcome) = ("further seeds".to_owned(), CaseOutcome::Skipped { message });
         cases.push(Case { name, outcome, wall: Seconds::ZERO, properties: Vec::new(), attachment: None });
     }
     let verdict =
         judgement.findings.iter().fold(Verdict::Held, |verdict, finding| verdict.and(finding.verdict));
     let outcome = match judgement.findings.first() {
-        None if skipped_checks(task) > 0 => CaseOutcome::Skipped {
+        None if !skipped_checks(task).is_empty() => CaseOutcome::Skipped {
             message: "these checks need --seeds, and a simulation of the unchanged scenario".to_owned(),
         },
         None => CaseOutcome::Passed,

@@ -50,7 +50,7 @@ impl Layout {
     /// A layout whose name column fits these names, as far as the width allows.
     pub(super) fn new<'a>(width: usize, has_color: bool, names: impl Iterator<Item = &'a str>) -> Self {
         let longest = names.map(measure_text_width).max().unwrap_or(0);
-        let room = width.min(terminal::TABLE_WIDTH_MAX).saturating_sub(BEFORE_NAME + AFTER_NAME);
+        let room = width.saturating_sub(BEFORE_NAME + AFTER_NAME);
         Self { width, name_width: longest.min(room), has_color }
     }
 
@@ -58,8 +58,7 @@ impl Layout {
     pub(super) fn scenario(self, exit: Exit, time: Seconds, name: &str, count: &str) -> String {
         let padding = " ".repeat(self.name_width.saturating_sub(measure_text_width(name)));
         let text = format!("{name}{padding}  {count}");
-        let row = Self { width: self.width.min(terminal::TABLE_WIDTH_MAX), ..self };
-        row.labelled(Label::Scenario(exit), Some(time), &text)
+        self.labelled(Label::Scenario(exit), Some(time), &text)
     }
 
     /// A label, perhaps a time, and text that is wrapped behind them.
@@ -80,6 +79,18 @@ impl Layout {
     /// Text below that of a line with a time.
     pub(super) fn continued(self, text: &str) -> String {
         terminal::wrap_to(self.width, &" ".repeat(BEFORE_NAME), text)
+    }
+
+    /// An item of a list, which may have several lines.
+    pub(super) fn bullet(self, text: &str) -> String {
+        let leads = core::iter::once("  - ").chain(core::iter::repeat("    "));
+        let lines = leads.zip(text.lines()).map(|(lead, line)| terminal::wrap_to(self.width, lead, line));
+        lines.collect::<Vec<_>>().join("\n")
+    }
+
+    /// Text below an item of a list.
+    pub(super) fn below_bullet(self, text: &str) -> String {
+        terminal::fill(self.width, "      ", 2, text)
     }
 
     /// Text in the colour of an outcome.
@@ -135,7 +146,7 @@ mod tests {
     #[test]
     fn a_name_of_any_length_is_wrapped_and_commands_no_terminal() {
         let name = "\x1b[2J".to_owned() + &"long/".repeat(50);
-        let layout = Layout::new(100, true, [name.as_str()].into_iter());
+        let layout = Layout::new(80, true, [name.as_str()].into_iter());
         let text = layout.scenario(Exit::Held, Seconds::ZERO, &name, "1 passed");
         assert!(text.lines().all(|line| measure_text_width(line) <= 80), "{text}");
         assert!(text.ends_with("1 passed") && !text.contains("\x1b[2J"), "{text}");

@@ -2,7 +2,6 @@
 
 use zipnet_reports::words::counted;
 use zipnet_reports::{Exit, RunResult, Seconds, Verdict};
-use zipnet_sim_engine::site::Upgrade;
 use zipnet_sim_world::util::count;
 
 use super::lines::short_time;
@@ -28,10 +27,6 @@ pub(super) struct Tally {
     defects_found: u64,
     pub(super) repeated: u64,
     pub(super) unlinked: u64,
-    /// Runs in which an upgrade installed no other code.
-    imitated: u64,
-    /// Whether one of these lacked a second release.
-    lacks_release: bool,
     /// One if the sweep as a whole lacks evidence, such as a shard.
     pub(super) lacking: u64,
     events: u64,
@@ -58,9 +53,6 @@ impl Tally {
         self.defects_found += u64::from(task.hunt.as_ref().is_some_and(|hunt| hunt.is_found()));
         self.repeated += runs(|result| result.repeated);
         self.unlinked += runs(|result| result.unlinked);
-        let imitated = runs(|result| result.not_controlled.iter().any(|it| it == Upgrade::IMITATED));
-        self.imitated += imitated;
-        self.lacks_release |= imitated > 0 && !task.scenario.has_two_releases();
         self.events = self.events.saturating_add(task.events());
         self.simulated = self.simulated + task.results().map(|result| result.simulated_s).sum();
         self.cpu = self.cpu + task.results().map(|result| result.cpu_s).sum();
@@ -101,7 +93,6 @@ impl Tally {
             format!("{}: {passed} passed{failed}{}", counted(all, what), inconclusive.unwrap_or_default())
         };
         let (time, cpu) = (short_time(self.simulated), short_time(self.cpu));
-        let advice = if self.lacks_release { "; try --live --upgrade-from DIR" } else { "" };
         [
             Some(split(self.scenarios, "scenario", self.scenarios_passed, self.scenarios_inconclusive)),
             Some(split(self.runs, "run", self.passed(), self.runs_inconclusive)),
@@ -124,10 +115,6 @@ impl Tally {
             ),
             (self.unlinked > 0 || asks_unlink)
                 .then(|| format!("{} repeated to check unlinkability", counted(self.unlinked, "run"))),
-            unless_zero(
-                self.imitated,
-                format!("{} only imitated an upgrade{advice}", counted(self.imitated, "run")),
-            ),
             // CI scripts read this line.
             (!is_live).then(|| format!("{} events in all", self.events)),
             Some(format!(
