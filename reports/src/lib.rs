@@ -25,5 +25,6 @@ pub use zipnet_reports_format::{
     Build, Caveat, Checkpoint, Class, ClusterResult, Counts, Exit, FailedCheck, FailedRun, Failure, Finding,
     Hunt, Item, Items, Line, LineError, Measured, Mode, Plan, PreviousRelease, Related, RunResult,
     ScenarioResult, Scope, Seconds, SecondsError, Seen, Step, StepOutcome, SweepResult, Trend, Unchecked,
-    Upgraded, Verdict, audit_log, baseline, broadcast, coverage, delivery, input, run::idle, trace, words,
+    Upgraded, Verdict, audit_log, baseline, broadcast, coverage, delivery, input, mutation, run::idle, trace,
+    words,
 };

@@ -3,4 +3,5 @@
 mod bad;
 mod effect;
 mod files;
+mod mutation;
 mod recommended;

@@ -16,6 +16,7 @@ mod layers;
 mod links;
 mod live;
 mod markers;
+mod mutation;
 mod recommended;
 mod rules;
 mod small;

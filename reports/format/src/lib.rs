@@ -18,6 +18,7 @@ pub mod effect;
 pub(crate) mod exit;
 pub mod input;
 mod items;
+pub mod mutation;
 pub mod run;
 #[cfg(test)]
 mod sample;

@@ -25,6 +25,9 @@ pub struct Mode {
     pub live: bool,
     /// `--baseline`: rates are compared with those of an earlier sweep.
     pub baseline: bool,
+    /// `--mutate`: a passing procedure is rerun with one mistake at a time.
+    #[serde(skip_serializing_if = "core::ops::Not::not")]
+    pub mutate: bool,
     /// `--defect`: the defect that is planted in every run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub defect: Option<String>,
@@ -47,14 +50,14 @@ impl Mode {
     /// equal.
     #[must_use]
     pub fn of_runs(&self) -> Self {
-        Self { unlink: false, control: false, baseline: false, ..self.clone() }
+        Self { unlink: false, control: false, baseline: false, mutate: false, ..self.clone() }
     }
 }
 
 /// The flags, or `plain`.
 impl fmt::Display for Mode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { strike, swarm, unlink, control, live, baseline, defect } = self;
+        let Self { strike, swarm, unlink, control, live, baseline, mutate, defect } = self;
         let flags = [
             (strike, "--strike"),
             (swarm, "--swarm"),
@@ -62,6 +65,7 @@ impl fmt::Display for Mode {
             (control, "--control"),
             (live, "--live"),
             (baseline, "--baseline"),
+            (mutate, "--mutate"),
         ];
         let set = flags.into_iter().filter(|(is_set, _)| **is_set).map(|(_, flag)| flag.to_owned());
         let all = Vec::from_iter(set.chain(defect.iter().map(|name| format!("--defect {name}"))));

@@ -5,6 +5,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 
 use crate::coverage::Coverage;
+use crate::mutation::MutatedStep;
 use crate::run::{Counts, LineError};
 use crate::{Caveat, ClusterResult, Exit, Item, Mode, RunResult, Scope, Seconds, Verdict};
 
@@ -114,6 +115,9 @@ pub struct ScenarioResult {
     /// Everything that a pass does not cover, including `not_controlled`, `without_effect` and the warnings of its runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub not_covered: Vec<Caveat>,
+    /// With `--mutate`: each step, and whether the scenario notices the mistakes in it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mutation: Vec<MutatedStep>,
     /// The failures of the scenario as a whole. The failure of a single run is in that run's line.
     #[serde(default)]
     pub findings: Vec<Finding>,

@@ -18,6 +18,7 @@ mod causes;
 mod detail;
 mod diagram;
 mod failures;
+mod mutation;
 mod navigation;
 mod not_covered;
 mod overview;
@@ -348,6 +349,7 @@ impl Report {
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
                 @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
                 @if let Some(runs) = runs { (procedure(&runs.stages)) }
+                (mutation::mistakes(&scenario.mutation))
                 (expectations(scenario, runs))
                 @if let Some(runs) = runs { (runs.spreads.show(scenario)) }
                 details {

@@ -16,6 +16,7 @@
 //! - [`env`](mod@env): the environment variables that a scenario may set.
 //! - [`tuning`]: the internal constants that a scenario may override.
 //! - [`choice`]: the random decisions of a run, for scenarios that reproduce one.
+//! - [`mutation`]: the copies of a scenario in which the operator makes one mistake.
 //! - [`diagnostic`]: errors, with their position and a suggested correction.
 //! - [`folder`]: expands a path into scenario files.
 //! - [`builtin_path`]: how results and traces name a built-in scenario.
@@ -25,6 +26,7 @@ pub mod builtin_path;
 pub mod diagnostic;
 pub mod env;
 pub mod folder;
+pub mod mutation;
 pub mod node;
 pub mod params;
 pub mod scenario;

@@ -23,6 +23,7 @@ use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 
 mod deviations;
 mod effect;
+mod mutant;
 mod recommended;
 mod rehearsal;
 mod step;
@@ -149,6 +150,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         Some(Control { guard: guard?, nodes: nodes? })
     });
     let strict = one(&mut body, "strict", strict);
+    let mutant = one(&mut body, "mutant", |body| body.take::<Int<1, { u64::MAX }>>("number", None));
     body.finish();
     schema?;
     let is_hardened = hardened.as_ref()?.is_some();
@@ -185,7 +187,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         table.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
     }
     rehearsal::upgrade(&mut scenario);
-    Some(scenario)
+    match mutant? {
+        Some(number) => mutant::select(&scenario, number.get(), &mut Body::new(reader, root, 0..0)),
+        None => Some(scenario),
+    }
 }
 
 /// Generated actions assume the initial topology, so the steps before them may only wait.

@@ -361,6 +361,10 @@ pub struct Step {
     pub hardened: Option<bool>,
     /// Whether its actions, loop and checks need not have an effect, as in every generated step.
     pub may_do_nothing: bool,
+    /// Why the step belongs to the procedure, although no run may notice its omission.
+    pub precaution: Option<String>,
+    /// The nodes that its `for_each`, and `:all` in its actions, leave out.
+    pub except: Vec<NodeRef>,
     /// The actions, in order.
     pub acts: Vec<Placed<Do>>,
     /// The conditions to wait for afterwards, in order, each with its own timeout.

@@ -90,6 +90,7 @@ fn schema() -> Json {
                 ("send_as_join", object(&[("within", Span::shape().schema(), false)]), false),
             ]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
+            "mutant": object(&[("number", integer(1, u64::MAX), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
                 ("loss", Shape::Share.schema(), false),
@@ -125,6 +126,8 @@ fn schema() -> Json {
                 ("with", reference("id"), false),
                 ("hardened", bool::shape().schema(), false),
                 ("may_do_nothing", bool::shape().schema(), false),
+                ("precaution", sentence(), false),
+                ("except", nodes(), false),
                 ("do", one_or_several("step.do"), false),
                 ("until", one_or_several("step.until"), false),
                 ("check", one_or_several("step.check"), false),

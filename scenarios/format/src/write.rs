@@ -305,6 +305,10 @@ fn write_step(page: &mut Page, step: &Step) {
     page.key("with", step.with.write());
     page.key("hardened", step.hardened.write());
     page.key("may_do_nothing", step.may_do_nothing.then_some(true).write());
+    page.key("precaution", step.precaution.write());
+    if !step.except.is_empty() {
+        page.key("except", Nodes(step.except.clone()).write());
+    }
     let acts: Vec<_> = step.acts.iter().map(|act| act.verb.write()).collect();
     page.calls("do", &acts);
     let untils = step.untils.iter().map(|until| call(&until.condition, &[("within", until.within.write())]));

@@ -6,6 +6,7 @@
 //! - [`process`]: executes one run as a child process, and repeats it to check determinism.
 //! - [`watchdog`]: ends a run that computes without making progress.
 //! - [`traces`]: names the trace files, and keeps those of other sweeps.
+//! - [`mutation`]: reruns a passing scenario with one mistake at a time.
 //! - [`judge`]: evaluates a scenario over all its runs.
 //! - [`baselines`], [`memory`]: the rates and the failures of earlier sweeps.
 //! - [`report`]: terminal output and result files.
@@ -32,6 +33,7 @@ mod injection;
 pub(crate) mod judge;
 pub(crate) mod memory;
 pub(crate) mod merge;
+pub(crate) mod mutation;
 mod names;
 pub(crate) mod one;
 pub(crate) mod process;
@@ -78,6 +80,8 @@ pub(crate) struct Options {
     pub(crate) check_determinism: Permille,
     /// Whether scenarios with a control are also run without their guard.
     pub(crate) control: bool,
+    /// With how many seeds each mutant of a passing scenario is run, if mutants are run.
+    pub(crate) mutant_seeds: Option<u16>,
     /// A defect to plant in every run.
     pub(crate) defect: Option<String>,
     /// The random faults that replace those of each scenario.
@@ -139,6 +143,7 @@ impl Options {
             control: self.control,
             live: self.live.is_some(),
             baseline: self.baselines.is_some(),
+            mutate: self.mutant_seeds.is_some(),
             defect: self.defect.clone(),
         }
     }

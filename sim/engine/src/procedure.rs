@@ -15,7 +15,7 @@ use crate::run::Run;
 use crate::site::Site;
 use crate::site::cast::NodeId;
 use crate::vacuity::{Effect, effect_of_loop, item_of};
-use crate::{actions, workloads};
+use crate::{actions, select, workloads};
 
 mod checks;
 mod early_waits;
@@ -59,7 +59,9 @@ fn begin_loop<S: Site>(run: &mut Run<'_, S>, for_each: &ForEach, body: &[Step]) 
         ForEach::Role(role) => run.cluster.running(MAIN, *role),
         ForEach::Nodes(nodes) => nodes.iter().filter_map(|node| cast.find(node)).collect(),
     };
+    let nodes = select::without_exceptions(run, &body[0], nodes);
 
+    let cast = run.cluster.cast();
     if body.iter().any(|step| run.scenario().executes(step)) {
         let step = &body[0];
         let item = Item::new(&step.id, "for_each", step.place.line, None);

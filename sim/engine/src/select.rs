@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use zipnet_reports_format::{Item, Verdict};
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Which};
+use zipnet_scenarios_format::scenario::Step;
 
 use crate::failure::{EarlyEnd, StepResult};
 use crate::run::Run;
@@ -16,6 +17,9 @@ use crate::vacuity::Effect;
 
 /// How long to wait for a leader when a selector needs one.
 const LEADER_WAIT: Duration = Duration::from_secs(10);
+
+/// How the failure of a step begins if a selector finds no node.
+pub const NO_MATCH: &str = "no node matches";
 
 /// The nodes that several references select, in order and without duplicates.
 pub(crate) async fn nodes<S: Site>(
@@ -77,6 +81,26 @@ pub(crate) async fn optional_node<S: Site>(
     }
 }
 
+/// Removes the nodes that a step's `except` names.
+pub(crate) fn without_exceptions<S: Site>(
+    run: &mut Run<'_, S>,
+    step: &Step,
+    mut nodes: Vec<NodeId>,
+) -> Vec<NodeId> {
+    let cast = run.cluster.cast();
+    for exception in &step.except {
+        let position = nodes.iter().position(|node| Some(*node) == cast.find(exception));
+        let effect = Effect::had_if(position.is_some(), "the step would not have selected it anyway");
+        let item = Item::new(&step.id, &format!("except {exception}"), step.place.line, None);
+        run.effects.record(cast, step, item, effect);
+
+        if let Some(position) = position {
+            nodes.remove(position);
+        }
+    }
+    nodes
+}
+
 async fn resolve<S: Site>(
     run: &mut Run<'_, S>,
     reference: &NodeRef,
@@ -94,6 +118,13 @@ async fn resolve<S: Site>(
             purpose == Purpose::Start && matches!(reference.which, Which::All | Which::Any | Which::Rest);
         return if may_be_empty { Ok(selected) } else { Err(no_match(run, reference)) };
     };
+
+    if reference.which == Which::All
+        && purpose != Purpose::Observe
+        && let Some(step) = run.progress.step()
+    {
+        return Ok(without_exceptions(run, step, selected));
+    }
 
     let sets_target = match reference.which {
         Which::Any | Which::Leader | Which::Follower => purpose != Purpose::Observe,
@@ -114,7 +145,7 @@ async fn wait_for_leader<S: Site>(run: &mut Run<'_, S>, home: usize) -> StepResu
 }
 
 fn no_match<S: Site>(run: &Run<'_, S>, reference: &NodeRef) -> EarlyEnd {
-    let mut detail = format!("no node matches {reference} at this point");
+    let mut detail = format!("{NO_MATCH} {reference} at this point");
     if reference.which == Which::Target {
         detail += &format!(", because no action has chosen a {} with a selector", reference.role);
     }

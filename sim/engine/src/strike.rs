@@ -172,6 +172,8 @@ pub fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) ->
             with: None,
             hardened: None,
             may_do_nothing: true,
+            precaution: None,
+            except: Vec::new(),
             acts: vec![wait],
             untils: Vec::new(),
             checks: Vec::new(),

@@ -269,6 +269,8 @@ fn healed(storm: &mut Step) -> Step {
         for_each: None,
         hardened: storm.hardened,
         may_do_nothing: storm.may_do_nothing,
+        precaution: None,
+        except: Vec::new(),
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),
         acts: storm.untils.is_empty().then(|| wait(storm, 1_000)).into_iter().collect(),
         untils: core::mem::take(&mut storm.untils),

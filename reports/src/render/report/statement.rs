@@ -49,6 +49,10 @@ impl Report {
                     "waived": scope.unchecked.previous_waived,
                 });
             }
+            if !scenario.mutation.is_empty() {
+                let needs = scenario.mutation.iter().map(|step| (&step.id, step.need));
+                annotations["steps"] = json!(BTreeMap::from_iter(needs));
+            }
             if let Some((Some(defect), _)) = self.runs_of(scenario) {
                 annotations["defect"] = json!(defect);
             }

@@ -7,7 +7,7 @@ use zipnet_facts::Variable;
 use super::tables::{calls, each, id, placed, sentence};
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
-use crate::node::{NodeRef, Role, Which};
+use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::{Place, Reader, Value};
 use crate::scenario::{ForEach, Image, Step, StepId, Until};
 use crate::value::{Int, Span};
@@ -67,6 +67,11 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
 
     let hardened = body.take::<Option<bool>>("hardened", None);
     let may_do_nothing = body.take("may_do_nothing", Some("false"));
+    let precaution = match body.key("precaution") {
+        Some(_) => sentence(body, "precaution").map(Some),
+        None => Some(None),
+    };
+    let except = except(body);
     let acts = placed(body, "do", "step.do", act_fits);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
@@ -92,10 +97,27 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
         with: with?,
         hardened: hardened?,
         may_do_nothing: may_do_nothing?,
+        precaution: precaution?,
+        except: except?,
         acts: acts?,
         untils: untils?,
         checks: checks?,
     })
+}
+
+fn except(body: &mut Body<'_, '_, '_>) -> Option<Vec<NodeRef>> {
+    let nodes = body.take::<Option<Nodes>>("except", None)?.map(|nodes| nodes.0).unwrap_or_default();
+    if let Some(selector) = nodes.iter().find(|node| !matches!(node.which, Which::Number(_))) {
+        let span = body.value_span("except");
+        body.reader.error(
+            Kind::UnknownNode,
+            span,
+            "single nodes, such as \"server-3\"",
+            format!("`{selector}`"),
+        );
+        return None;
+    }
+    Some(nodes)
 }
 
 fn for_each(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<ForEach> {

@@ -12,6 +12,7 @@ use crate::search::flags::defects;
 use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::memory::Memory;
+use crate::sweep::mutation::DEFAULT_MUTANT_SEEDS;
 use crate::sweep::selection::Selected;
 use crate::sweep::{baselines, cores, one};
 use crate::ui::streams::{fail, to_stderr};
@@ -37,6 +38,15 @@ pub(super) struct RunFlags {
     /// Run shard I of N equal shards of the seeds. Each shard is a separate sweep with its own verdict.
     #[arg(long, value_name = "I/N", value_parser = shard, help_heading = "Seeds")]
     shard: Option<Shard>,
+    /// Check that every step is needed: rerun each passing procedure with one mistake at a time.
+    ///
+    /// A mistake omits a step, an action, a wait or a node, or exchanges two steps. The sweep is inconclusive if the
+    /// omission of a step, action or node goes unnoticed, unless the step has a `precaution`.
+    #[arg(long, conflicts_with_all = ["live", "strike", "swarm", "defect", "until_saturated", "event_budget", "save_baseline"], help_heading = "Searches")]
+    mutate: bool,
+    /// With --mutate, try each mistake with the first N seeds, until a run fails.
+    #[arg(long, value_name = "N", requires = "mutate", default_value_t = DEFAULT_MUTANT_SEEDS, value_parser = clap::value_parser!(u16).range(1..), help_heading = "Searches")]
+    mutant_seeds: u16,
     #[command(flatten, next_help_heading = "Searches")]
     extra: one::Extra,
     /// Run each scenario, 50 seeds at a time, until every required event has occurred and more seeds rarely inject a
@@ -170,6 +180,7 @@ pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
             fail_fast: flags.fail_fast,
             check_determinism: if flags.live { Permille(0) } else { flags.check_determinism },
             control: flags.control,
+            mutant_seeds: flags.mutate.then_some(flags.mutant_seeds),
             defect: flags.defect,
             extra: flags.extra,
             unlink: flags.unlink,

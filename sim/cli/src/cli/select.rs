@@ -146,6 +146,7 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         layout: flags.layout,
         no_defect: false,
         releases: flags.releases,
+        mutant: None,
     };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
     if let Some(reason) = paths.iter().find_map(|path| releases::of(path).err()) {

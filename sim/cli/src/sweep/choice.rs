@@ -54,6 +54,18 @@ pub(crate) struct Shard {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Permille(pub(crate) u16);
 
+impl Choice {
+    /// At most this many of the seeds, from the first one on.
+    pub(crate) fn first(self, count: usize) -> Vec<u64> {
+        let seeds = match self {
+            Self::Default => Seeds::count(DEFAULT_SEEDS),
+            Self::One(seed) => return vec![seed],
+            Self::Sweep(seeds) => seeds,
+        };
+        seeds.range().into_iter().flatten().take(count).collect()
+    }
+}
+
 impl Default for Shard {
     /// All seeds.
     fn default() -> Self {

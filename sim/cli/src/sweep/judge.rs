@@ -3,6 +3,7 @@
 
 use zipnet_reports::baseline::{Landed, RUNS_MIN, timed};
 use zipnet_reports::coverage::Coverage;
+use zipnet_reports::mutation::{MutatedStep, Need};
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{Exit, Finding, Item, Items, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
@@ -12,6 +13,7 @@ use zipnet_sim_world::util::count;
 
 use super::baselines::CHANGE_SEPARATOR;
 use super::choice::HUNT_SEEDS_MIN;
+use super::mutation::Mutation;
 use super::selection::{Demand, Selected, bound};
 use super::task::{Before, Hunt, Task};
 
@@ -23,6 +25,9 @@ pub(crate) const COMPLETENESS: &str = "completeness";
 
 /// The property of a finding that a search ended early.
 const SATURATION: &str = "saturation";
+
+/// The property of a finding that the omission of a step goes unnoticed.
+const STEPS_ARE_NEEDED: &str = "steps-are-needed";
 
 /// The property of a finding about a planted defect, or the beginning of it.
 pub(crate) const DEFECT_IS_FOUND: &str = "defect-is-found";
@@ -42,6 +47,8 @@ pub(crate) struct Judgement {
     pub(crate) faults: Vec<Seen>,
     /// The statistics that have bounds.
     pub(crate) thresholds: Vec<Measured>,
+    /// With `--mutate`: whether each step is needed.
+    pub(crate) steps: Vec<MutatedStep>,
     /// One clause about the planted defect, if there was one.
     pub(crate) hunt: Option<String>,
 }
@@ -93,6 +100,11 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
         findings.extend(unsaturated(&results));
     }
     let hunt = task.hunt.as_ref().map(|hunt| hunted(task, hunt, unfinished, &mut findings));
+    let has_held = task.failed_seeds().next().is_none();
+    let steps = task.mutation.as_ref().filter(|_| has_held).map(Mutation::steps).unwrap_or_default();
+    if !unfinished && !task.is_shard {
+        findings.extend(unverified(&steps));
+    }
     for reported in &task.reported {
         if findings.iter().all(|it| (it.verdict, &it.property) != (reported.verdict, &reported.property)) {
             findings.push(reported.clone());
@@ -108,10 +120,13 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
     {
         exit = exit.and(Exit::Internal);
     }
+    if task.mutation.as_ref().is_some_and(Mutation::has_crashed) {
+        exit = exit.and(Exit::Internal);
+    }
     for finding in &findings {
         exit = exit.and(finding.exit());
     }
-    Judgement { exit, findings, without_effect, sometimes, faults, thresholds, hunt }
+    Judgement { exit, findings, without_effect, sometimes, faults, thresholds, steps, hunt }
 }
 
 /// A finding if fewer messages land than in the baseline, although no single scenario shows that.
@@ -134,6 +149,7 @@ pub(crate) fn has_passed(task: &Task, property: &str) -> bool {
     let is_checked = match property {
         BASELINE => task.judged_over_seeds && task.mode.baseline,
         SATURATION => task.until_saturated,
+        STEPS_ARE_NEEDED => task.mutation.is_some() && task.failed_seeds().next().is_none(),
         _ if property.starts_with(DEFECT_IS_FOUND) => task.hunt.is_some(),
         _ if items(task).all().any(|item| item.id == property) => {
             task.requires_effect && task.failed_seeds().next().is_none()
@@ -170,6 +186,26 @@ fn ineffective(item: &Item, runs: usize) -> Finding {
     let why = item.why_not.as_deref().unwrap_or_default();
     let detail = format!("It had none in {}: {why}", counted_len(runs, "seed"));
     Finding { line: item.line, ..finding(Verdict::Inconclusive, &item.id, &sentence, detail) }
+}
+
+/// The finding for the steps that are neither shown to be needed nor declared precautions.
+fn unverified(steps: &[MutatedStep]) -> Option<Finding> {
+    let open = steps.iter().filter(|step| matches!(step.need, Need::Unverified | Need::Undecided));
+    let open = Vec::from_iter(open);
+    let line = open.first()?.line;
+
+    let ids = Vec::from_iter(open.iter().map(|step| format!("`{}`", step.id))).join(", ");
+    let sentence = "Every step is shown to be needed, or has a `precaution` that says why it stays.";
+    Some(Finding {
+        line,
+        ..finding(Verdict::Inconclusive, STEPS_ARE_NEEDED, sentence, format!("not shown: {ids}"))
+    })
+}
+
+/// The first threshold that this run violates, whatever other runs measure.
+pub(crate) fn exceeded_in(run: &RunResult, thresholds: &[Threshold]) -> Option<Finding> {
+    let findings = thresholds.iter().filter_map(|threshold| exceeded(&measured(threshold, &[run]), true));
+    findings.into_iter().find(|finding| finding.verdict == Verdict::Violated)
 }
 
 /// In how many runs something happened, and how often.

@@ -93,6 +93,8 @@ pub(crate) enum Part {
     Sweep,
     /// A planted defect must be found.
     Hunt,
+    /// The mistake of the mutant with this index should be noticed.
+    Mutant(usize),
 }
 
 /// The outcome of a job.

@@ -3,6 +3,7 @@
 //! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
 //! - [`failure`]: a run that failed.
 //! - [`caveats`]: what a pass does not cover; [`warnings`]: the warnings among that.
+//! - [`mutation`]: what `--mutate` has found.
 //! - [`page`]: the diagrams and traces of the HTML report.
 //! - [`progress`]: the progress bar.
 //! - [`junit`], [`github`]: output for CI systems.
@@ -12,6 +13,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use zipnet_reports::coverage::Coverage;
+use zipnet_reports::mutation::MutatedStep;
 use zipnet_reports::report::{NAMED_MAX, NOT_COVERED};
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
@@ -38,6 +40,7 @@ mod failure;
 mod github;
 mod junit;
 mod lines;
+mod mutation;
 mod page;
 mod progress;
 mod summary;
@@ -89,6 +92,8 @@ pub(crate) struct Reporter<'o> {
     results: String,
     /// Further lines of the summary, about what was covered.
     covered: Vec<String>,
+    /// The steps of all scenarios that were mutated.
+    mutated: Vec<MutatedStep>,
     /// The smallest anonymity set so far, and the first scenario that had it.
     smallest_set: Option<(u64, String)>,
     /// How long the slowest shard took, if shards are merged.
@@ -132,6 +137,7 @@ impl<'o> Reporter<'o> {
             findings: Vec::new(),
             results: String::new(),
             covered: Vec::new(),
+            mutated: Vec::new(),
             smallest_set: None,
             shard_time: None,
             shared_prefix,
@@ -165,9 +171,11 @@ impl<'o> Reporter<'o> {
         match outcome {
             Outcome::Cut => {}
             Outcome::Broken(broken) => self.progress.suspend(|| {
-                to_stderr(&failure::describe_broken(&task.scenario.path, job.seed, broken));
+                to_stderr(&failure::describe_broken(&job.scenario.display().to_string(), job.seed, broken));
                 annotate(&task.scenario.path, 1, &broken.what);
             }),
+            // The line of the scenario has the results of its mutants.
+            Outcome::Finished(_) if matches!(job.part, Part::Mutant(_)) => {}
             Outcome::Finished(result) => {
                 let line = Line::Run(Box::new(result.without_checkpoints()));
                 self.page.add(&line);
@@ -384,6 +392,7 @@ impl<'o> Reporter<'o> {
         });
         lines.extend(
             counts
+                .chain(mutation::summarize(&self.mutated))
                 .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
                 .chain([self.scope.to_string()])
                 .chain(self.covered.clone())
@@ -458,6 +467,7 @@ impl<'o> Reporter<'o> {
         for warning in not_covered.iter().filter_map(Caveat::warning_text) {
             self.progress.suspend(|| github::warn(&task.scenario.path, warning));
         }
+        self.mutated.extend_from_slice(&judgement.steps);
 
         let held = task.sweep.results().filter(|result| result.verdict == Verdict::Held).count();
         let line = Line::Scenario(Box::new(ScenarioResult {
@@ -491,6 +501,7 @@ impl<'o> Reporter<'o> {
             not_controlled: sums.not_controlled,
             without_effect: judgement.without_effect,
             not_covered,
+            mutation: judgement.steps,
             findings: judgement.findings,
         }));
         self.page.add(&line);
@@ -532,6 +543,7 @@ impl<'o> Reporter<'o> {
             prose.push(format!("failed seeds: {}{more}", listed.join(", ")));
         }
         let mut lines: Vec<_> = prose.iter().map(|line| self.layout.detail(line)).collect();
+        lines.extend(mutation::describe(&judgement.steps, self.options.verbose));
         // If it is unfinished, the first finding says so, as the scenario's line and the summary do.
         for finding in judgement.findings.iter().skip(usize::from(!task.is_finished())) {
             if (finding.verdict, &*finding.property) == (Verdict::Violated, BASELINE) {

@@ -13,6 +13,7 @@ use zipnet_sim_world::util::count;
 
 use super::Options;
 use super::choice::{Choice, DEFAULT_SEEDS, HUNT_SEEDS, Permille, SEARCH_SEEDS, Seeds, Shard};
+use super::mutation::Mutation;
 use super::process::{Broken, Job, Outcome, Part};
 use super::selection::{Planted, Selected};
 use crate::sweep::one::Extra;
@@ -31,6 +32,8 @@ pub(crate) struct Task {
     pub(crate) sweep: Sweep,
     /// The runs that must fail, if there are such.
     pub(crate) hunt: Option<Hunt>,
+    /// The runs with an operator's mistake, which follow once the others have held.
+    pub(crate) mutation: Option<Mutation>,
     /// Whether what must happen in some seed is judged.
     pub(crate) judged_over_seeds: bool,
     /// Whether a strict scenario fails for an item without effect. A shard leaves that to `merge`.
@@ -161,8 +164,13 @@ impl Task {
         let mode = options.mode();
         let failed = options.previous.iter().flat_map(|previous| previous.seeds(&scenario, &mode));
         let remembered = failed.filter(|seed| falls_to_shard(*seed, options)).collect();
+        let mutation = options
+            .mutant_seeds
+            .filter(|_| scenario.canary.is_none())
+            .and_then(|seeds| Mutation::new(&scenario, options.seeds.first(seeds.into()), options.shard));
         Self {
             scenario,
+            mutation,
             mode,
             reported: Vec::new(),
             before,
@@ -204,7 +212,9 @@ impl Task {
 
     /// Whether every run that is needed was made.
     pub(crate) fn is_finished(&self) -> bool {
-        self.sweep.is_finished() && self.hunt.as_ref().is_none_or(Hunt::is_finished)
+        self.sweep.is_finished()
+            && self.hunt.as_ref().is_none_or(Hunt::is_finished)
+            && self.mutation.as_ref().is_none_or(Mutation::is_finished)
     }
 
     /// How many runs were made.
@@ -263,6 +273,9 @@ impl Task {
         if self.is_between_batches() && !self.sweep.running.is_empty() {
             return None;
         }
+        if self.sweep.is_finished() {
+            return self.mutation.as_mut()?.next(index);
+        }
         let seed = self.sweep.next()?;
         let repeat = determinism::is_selected(&self.scenario.path, seed, self.check_determinism);
         Some(self.job(index, Part::Sweep, seed, self.mode.defect.clone(), repeat))
@@ -318,7 +331,7 @@ impl Task {
     fn job(&self, task: usize, part: Part, seed: u64, defect: Option<String>, repeat: bool) -> Job {
         let folder = match (part, &defect) {
             (Part::Hunt, Some(name)) => format!("{seed}-with-{name}"),
-            (Part::Hunt, None) | (Part::Sweep, _) => seed.to_string(),
+            (Part::Hunt, None) | (Part::Sweep | Part::Mutant(_), _) => seed.to_string(),
         };
         let out = self.out.as_ref().map(|out| out.join(&self.scenario.name).join(folder));
         // Runs that are meant to fail need no trace.
@@ -335,13 +348,17 @@ impl Task {
 
     /// Records the outcome of a run. Returns whether it went wrong.
     pub(crate) fn take(&mut self, job: &Job, outcome: Outcome) -> bool {
+        if let (Part::Mutant(index), Some(mutation)) = (job.part, &mut self.mutation) {
+            mutation.take(index, outcome, &Vec::from_iter(self.sweep.results()));
+            return mutation.has_crashed();
+        }
         let result = match outcome {
             Outcome::Finished(result) => Ok(RunResult { steps: Vec::new(), ..result.without_checkpoints() }),
             Outcome::Broken(broken) => Err(broken),
             Outcome::Cut => {
                 // The run was cancelled, because the sweep is ending.
                 let (running, is_cut) = match job.part {
-                    Part::Sweep => (&mut self.sweep.running, &mut self.sweep.is_cut),
+                    Part::Sweep | Part::Mutant(_) => (&mut self.sweep.running, &mut self.sweep.is_cut),
                     Part::Hunt => {
                         let hunt = self.hunt.as_mut().expect("the job came from it");
                         (&mut hunt.running, &mut hunt.is_cut)
@@ -353,7 +370,7 @@ impl Task {
             }
         };
         match job.part {
-            Part::Sweep => {
+            Part::Sweep | Part::Mutant(_) => {
                 let went_wrong = result.as_ref().map_or(true, |result| result.verdict != Verdict::Held);
                 self.sweep.running.remove(&job.seed);
                 self.sweep.done.insert(job.seed, result);
@@ -363,6 +380,9 @@ impl Task {
                 if self.may_end_for_budget() {
                     self.left_out = self.sweep.len() - self.sweep.begun();
                     self.sweep.waiting.seeds = None;
+                }
+                if went_wrong && let Some(mutation) = &mut self.mutation {
+                    mutation.cancel();
                 }
                 went_wrong
             }

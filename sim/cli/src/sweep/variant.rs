@@ -15,6 +15,7 @@ const NO_DEFECT: &str = "no-defect";
 const RECOMMENDED: &str = "recommended";
 const SEND_AS_JOIN: &str = "send-as-join";
 const HARDENED: &str = "hardened";
+const MUTANT: &str = "mutant-";
 const HARDENED_TABLE: &str = "[hardened]";
 
 /// How a run differs from its file.
@@ -29,6 +30,8 @@ pub(crate) struct Variant {
     pub(crate) no_defect: bool,
     /// Which nodes run the previous release. Like `no_defect`, it leaves the text unchanged.
     pub(crate) releases: Option<Releases>,
+    /// The number of the mistake that the operator makes.
+    pub(crate) mutant: Option<u64>,
 }
 
 impl Variant {
@@ -43,6 +46,9 @@ impl Variant {
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
                 None if prefix == NO_DEFECT => variant.no_defect = true,
+                None if mutant_number(prefix).is_some() => {
+                    variant.mutant = variant.mutant.or(mutant_number(prefix));
+                }
                 None => match Releases::from_str(prefix, false) {
                     Ok(releases) => variant.releases = variant.releases.or(Some(releases)),
                     Err(_) => break,
@@ -64,6 +70,7 @@ impl Variant {
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
             releases: self.releases.or(own.releases),
+            mutant: self.mutant.or(own.mutant),
         };
         let mut path =
             std::ffi::OsString::from(if both.strict { format!("{STRICT}:") } else { String::new() });
@@ -79,6 +86,7 @@ impl Variant {
             .chain(self.layout.map(Layout::name))
             .chain(self.no_defect.then_some(NO_DEFECT));
         let names = names.map(str::to_owned).chain(self.releases.map(releases::name));
+        let names = self.mutant.map(|number| format!("{MUTANT}{number}")).into_iter().chain(names);
         names.map(|name| format!("{name}{separator}")).collect()
     }
 
@@ -132,8 +140,15 @@ impl Variant {
             text = Layout::ALL.iter().fold(text, |text, (old, ..)| text.replace(&table(*old), "\n"));
             text.push_str(&table(layout));
         }
+        if let Some(number) = self.mutant {
+            text = format!("{text}\n[mutant]\nnumber = {number}\n");
+        }
         text
     }
+}
+
+fn mutant_number(prefix: &str) -> Option<u64> {
+    prefix.strip_prefix(MUTANT)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -148,6 +163,7 @@ mod tests {
         layout: Some(Layout::Coded),
         no_defect: false,
         releases: None,
+        mutant: None,
     };
 
     #[test]
@@ -160,6 +176,7 @@ mod tests {
             ("recommended:strict:a.toml", "strict:recommended:coded:a.toml"),
             ("mixed:rollback:hardened:a.toml", "hardened:coded:mixed:a.toml"),
             ("send-as-join:strict:a.toml", "strict:send-as-join:coded:a.toml"),
+            ("recommended:mutant-7:a.toml", "mutant-7:recommended:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
             assert_eq!(CODED.path(Path::new(given)), Path::new(expected));

@@ -6,7 +6,11 @@
 # not pass them to pull requests from forks.
 name: zipnet scenarios
 
-on: [push, pull_request]
+on:
+  push:
+  pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
 
 permissions:
   contents: read
@@ -14,7 +18,7 @@ permissions:
 jobs:
   scenarios:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 140
     env:
       ZIPNET_GIT_URL: ${{ vars.ZIPNET_GIT_URL || '@GIT_URL@' }}
       ZIPNET_GIT_REV: ${{ vars.ZIPNET_GIT_REV || '@GIT_REV@' }}
@@ -72,6 +76,11 @@ jobs:
           zipnet-sim run scenarios --seeds 20 --wall-budget 50m \
             --previous out/results.jsonl --results out/results.jsonl \
             --junit out/junit.xml --report out/report.html --traces out/traces
+
+      # Once a week, each procedure is also run with one mistake at a time.
+      - name: Check that every step is needed
+        if: github.event_name == 'schedule'
+        run: zipnet-sim run scenarios --mutate --wall-budget 50m --report out/steps.html
 
       - uses: actions/cache/save@v6
         if: always() && steps.results.outcome == 'success'

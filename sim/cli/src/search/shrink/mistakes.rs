@@ -4,9 +4,9 @@ use core::fmt;
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Env;
+use zipnet_scenarios_format::mutation::no_action;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Deployment, Identity, Step};
-use zipnet_scenarios_format::value::{Draw, Drawn, Span};
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::State;
 
@@ -107,8 +107,7 @@ impl Suspect {
                 let act = find(&mut other, step, act)?;
                 match variable {
                     Some(variable) => drop(env_of(act)?.0.remove(variable)),
-                    // A step may not be empty.
-                    None => *act = Do::Wait { r#for: Draw(Drawn::Fixed(Span::from_millis(1)?)) },
+                    None => *act = no_action(),
                 }
             }
             Self::Identity { step, act } => {

@@ -159,6 +159,7 @@ pub(super) fn task(scenario: &Selected, shards: &[&Shard]) -> Task {
         seeds: Choice::Sweep(Seeds::None),
         live: sweep.live.as_ref().map(Into::into),
         control: mode.control,
+        mutant_seeds: mode.mutate.then_some(0),
         defect: mode.defect.clone(),
         extra: Extra { strike: mode.strike, swarm: mode.swarm },
         ..Options::default()
@@ -167,8 +168,13 @@ pub(super) fn task(scenario: &Selected, shards: &[&Shard]) -> Task {
     let mut task = Task::of_runs(scenario.clone(), &options, runs.cloned().collect());
     task.mode = mode.clone();
 
-    let lines = shards.iter().flat_map(|shard| &shard.scenarios).filter(|it| it.scenario == scenario.path);
-    task.left_out = lines.filter_map(|line| line.runs_left_out).fold(0, u64::saturating_add);
+    let lines = shards.iter().flat_map(|shard| &shard.scenarios);
+    for line in lines.filter(|line| line.scenario == scenario.path) {
+        task.left_out = task.left_out.saturating_add(line.runs_left_out.unwrap_or(0));
+        if let Some(mutation) = &mut task.mutation {
+            mutation.recall(&line.mutation);
+        }
+    }
     task
 }
 
@@ -185,6 +191,7 @@ fn inferred_mode(sweep: &SweepResult, scenarios: &[ScenarioResult], runs: &Runs)
         control: has("--control") || hunts().any(|hunt| hunt.expected.is_none()),
         live: sweep.live.is_some(),
         baseline: has("--baseline"),
+        mutate: false,
         defect: runs.next().and_then(|run| run.defect.clone()).filter(|_| hunts().next().is_none()),
     }
 }

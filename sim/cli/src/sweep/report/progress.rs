@@ -7,6 +7,7 @@ use zipnet_sim_world::util::count;
 
 use super::lines::{self, Label};
 use crate::stopwatch::Stopwatch;
+use crate::sweep::mutation::Mutation;
 use crate::sweep::task::Task;
 use crate::ui::streams::to_stderr;
 use crate::ui::terminal;
@@ -48,9 +49,13 @@ impl Progress {
         if self.bar.is_hidden() && elapsed < self.next_line {
             return;
         }
+        // The runs of a mutant count as one, because their number is not known in advance.
+        let mutations = || tasks.iter().filter_map(|task| task.mutation.as_ref());
+        let mutants_done = count(mutations().map(Mutation::done).sum());
+        let mutants_planned = count(mutations().map(Mutation::planned).sum());
         let position = Position {
-            done: tasks.iter().map(|task| count(task.runs())).sum(),
-            planned: tasks.iter().map(Task::planned).fold(0, u64::saturating_add),
+            done: mutants_done + tasks.iter().map(|task| count(task.runs())).sum::<u64>(),
+            planned: tasks.iter().map(Task::planned).fold(mutants_planned, u64::saturating_add),
             failed: tasks.iter().map(|task| count(task.failed_seeds().count())).sum(),
             elapsed,
         };

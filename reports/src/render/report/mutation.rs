@@ -1,0 +1,42 @@
+//! The table of what `--mutate` has found in a scenario.
+
+use maud::{Markup, html};
+
+use crate::mutation::{MutantOutcome, MutatedStep, Need};
+
+/// Nothing if the scenario was not mutated.
+pub(super) fn mistakes(steps: &[MutatedStep]) -> Markup {
+    let needs = Vec::from_iter(steps.iter().map(|step| step.need));
+    html! {
+        @if !steps.is_empty() {
+            h3 { "With one mistake at a time" }
+            p { (Need::summarize(&needs)) "." }
+            @for step in steps.iter().filter(|step| !step.mutants.is_empty()) { (of_step(step)) }
+        }
+    }
+}
+
+fn of_step(step: &MutatedStep) -> Markup {
+    let class = match step.need {
+        Need::Needed => "held",
+        Need::Unverified => "failed",
+        Need::Precaution | Need::Assertion | Need::Undecided => "",
+    };
+    html! {
+        details open[step.need == Need::Unverified] {
+            summary { code { (step.id) } " " span class=(class) { (step.need) } }
+            @if let Some(reason) = &step.precaution { p { "Declared a precaution: " (reason) } }
+            @if let Some(advice) = &step.advice { p class="warning" { (advice) } }
+            ul {
+                @for mutant in &step.mutants {
+                    li {
+                        b { (mutant.mistake) ": " }
+                        @if mutant.outcome == MutantOutcome::Noticed { (mutant.consequence()) }
+                        @else { mark { (mutant.consequence()) } }
+                        @if let Some(command) = &mutant.reproduce { small { code { (command) } } }
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! `run --mutate` tells needed steps from those whose omission nothing notices.
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use serde_json::Value;
+
+use crate::folder::Folder;
+use crate::support::{assert_says, has, json_lines};
+
+const SCENARIO: &str = r#"schema = 1
+title = "Two clients arrive"
+prose = "Only the first step that restarts a client says why."
+[topology]
+servers = 3
+aggregators = 1
+clients = 2
+down = "client:all"
+params = { num_slots = 4, slot_bytes = 64 }
+server_env = { ZIPNET_MIN_PARTICIPANTS = "2" }
+[strict]
+ends_stalled = "Only the steps matter."
+
+[[step]]
+id = "start"
+say = "Start the clients."
+do.start = { node = "client:all" }
+
+[[step]]
+id = "verify"
+say = "Rounds begin."
+until.rounds-finalized = { count = 1, within = "12s" }
+precaution = "It only looks."
+
+[[step]]
+id = "restart"
+say = "Restart a client, and only check that it has started."
+do.restart = { node = "client-1" }
+until.log-event = { node = "client-1", event = "booting", within = "2s" }
+"#;
+
+const RUN: &str = "run a.toml --mutate --seeds 1 --check-determinism 0";
+
+fn steps_in(results: &str) -> Vec<Value> {
+    let scenario = json_lines(results).into_iter().find(|line| line["kind"] == "scenario").unwrap();
+    let mut steps = scenario["mutation"].as_array().unwrap().clone();
+    for mutant in steps.iter_mut().flat_map(|step| step["mutants"].as_array_mut().unwrap()) {
+        mutant["cpu_s"] = Value::Null;
+    }
+    steps
+}
+
+#[test]
+fn an_unnoticed_omission_is_reported_everywhere_and_also_by_shards() {
+    let here = Folder::temporary();
+    here.write("a.toml", SCENARIO);
+    let said = here.exits(&format!("{RUN} --results all --report report --statement statement"), 3);
+    assert_says(&said.out, "step start: needed skipped: `verify` fails: ");
+    assert_says(&said.out, "step verify: precaution: It only looks. nothing notices: skipped");
+    assert_says(&said.out, "step restart: unverified without `do.restart`: `restart` fails: ");
+    assert_says(&said.out, "3 steps: 1 needed, 1 precaution, 1 unverified");
+    said.fits();
+    has(&here.read("report"), "With one mistake at a time");
+    let statement: Value = serde_json::from_str(&here.read("statement")).unwrap();
+    assert_eq!(statement["predicate"]["configuration"][0]["annotations"]["steps"]["restart"], "unverified");
+
+    let steps = steps_in(&here.read("all"));
+    let without_client = &steps[0]["mutants"][1];
+    assert_eq!(without_client["mistake"], "without client-2");
+    let command = without_client["reproduce"].as_str().unwrap().strip_prefix("zipnet-sim ").unwrap();
+    let words = without_client["detail"].as_str().unwrap().strip_prefix("`verify` fails: ").unwrap();
+    assert_says(&here.exits(command, 6).out, words);
+
+    // The second shard has no seed, but half of the mutants.
+    here.exits(&format!("{RUN} --shard 1/2 --results one"), 0);
+    here.exits(&format!("{RUN} --shard 2/2 --results two"), 0);
+    here.exits("merge one two --results merged", 3);
+    assert_eq!(steps_in(&here.read("merged")), steps);
+}
+
+#[test]
+fn a_failing_procedure_is_not_mutated() {
+    let here = Folder::temporary();
+    here.write("a.toml", SCENARIO.replace("12s", "1ms"));
+    let said = here.exits(RUN, 6);
+    assert!(!said.out.contains("needed"), "{}", said.out);
+}
