@@ -2,6 +2,7 @@
 //! name, the roles that read it, its type, its default and its [`Policy`].
 
 mod policy;
+mod weaker;
 
 use alloc::string::{String, ToString};
 
@@ -10,6 +11,7 @@ use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 
 pub use self::policy::{Origin, Policy, Recommended, Reload, Scope, Weakens, recommended_floor};
+pub use self::weaker::GroupSize;
 
 /// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -23,4 +23,3 @@ mod survey;
 mod unfinished;
 mod usage;
 mod weakening;
-mod weaker;

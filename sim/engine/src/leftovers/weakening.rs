@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_facts::variable::Holds;
+use zipnet_facts::variable::{GroupSize, Holds};
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Omission;
@@ -10,7 +10,6 @@ use zipnet_scenarios_format::scenario::Omission;
 use super::note::{Note, grouped};
 use super::survey::Survey;
 use super::usage::DESCRIPTOR_TERMS;
-use super::weaker::{GroupSize, weakens};
 use crate::site::cast::{Cast, NodeId};
 
 /// A setting that protects a node less than before.
@@ -47,7 +46,7 @@ fn weaker_variables(survey: &Survey<'_>, node: NodeId) -> Vec<Weakening> {
         let old = value_in(initial, variable);
         let new = value_in(&current, variable);
         let is_ignored = variable.policy().is_for_publishing && cast.reads(node);
-        if old != new && !is_ignored && weakens(variable, role, old, new, group_size(cast, node)) {
+        if old != new && !is_ignored && variable.is_weakened(role, old, new, group_size(cast, node)) {
             let setting = variable.name;
             weakenings.push(Weakening {
                 setting,

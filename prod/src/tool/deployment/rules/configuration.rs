@@ -7,7 +7,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
-    DESCRIPTOR, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
+    DESCRIPTOR, GroupSize, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
 };
 use zipnet_node::config::{
     Build, ClientList, Config, PENDING_PREFIX, PeerAddress, content_key, is_path, list_lines,
@@ -18,7 +18,6 @@ use zipnet_node::descriptor::Descriptor;
 use super::env_file::{EnvFile, line_end};
 use super::error::Error;
 use super::node::{Kind, list_value};
-use super::settings::GroupSize;
 
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Configuration {

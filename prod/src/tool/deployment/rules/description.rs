@@ -11,13 +11,13 @@ use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
-use zipnet_facts::variable::MAX_ABSENT;
+use zipnet_facts::variable::{GroupSize, MAX_ABSENT};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 
 use super::error::Error;
 use super::node::{self, Kind, Node};
-use super::settings::{GroupSize, SHARED};
+use super::settings::SHARED;
 use crate::tool::descriptor::adoption::adopt_all;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,4 +1,4 @@
-//! The description's settings, and which of two values of a setting is the weaker one.
+//! The description's settings.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -7,28 +7,13 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
 use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
-    Holds, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY, SEND_DELAY_MOST,
-    Unset, Weakens,
+    GroupSize, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY,
+    SEND_DELAY_MOST,
 };
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
 
 use super::node::Kind;
-
-/// The numbers of members for which a share is compared with a number.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct GroupSize {
-    pub(crate) counted: u32,
-    /// The counted and the pending ones.
-    pub(crate) listed: u32,
-}
-
-impl GroupSize {
-    pub(crate) fn new(listed: usize, pending: usize) -> Self {
-        let clamped = |count| u32::try_from(count).unwrap_or(u32::MAX);
-        Self { counted: clamped(listed.saturating_sub(pending)), listed: clamped(listed) }
-    }
-}
 
 pub(crate) struct Shared {
     pub(crate) variable: &'static str,
@@ -126,42 +111,7 @@ pub(crate) fn weakens(
     new: Option<&str>,
     size: GroupSize,
 ) -> bool {
-    let Some(variable) = Variable::named(variable) else { return false };
-    let is_on = |value: Option<&str>| match value {
-        Some(text) => !["false", "0", "no", "off", "none"].contains(&&*text.to_lowercase()),
-        // A flag that follows another one may be on.
-        None => variable.holds == Holds::Flag && variable.unset != Unset::Value("false"),
-    };
-    // The floor is over the counted members. A larger share may make no difference until more of them count.
-    let is_below = |one, other| {
-        [size.counted, size.listed, size.listed.max(100)]
-            .into_iter()
-            .any(|listed| amount(kind, variable, one, listed) < amount(kind, variable, other, listed))
-    };
-    let is_dropped = old.is_some() && new.is_none();
-    match variable.policy().weakens {
-        Weakens::Never => false,
-        Weakens::Lowering => is_below(new, old),
-        Weakens::Raising => is_below(old, new),
-        Weakens::Dropping => is_dropped,
-        Weakens::DroppingOnServer => kind == Kind::Server && is_dropped,
-        Weakens::Replacing => old.is_some() && old != new,
-        Weakens::Disabling => is_on(old) && !is_on(new),
-        Weakens::Enabling => !is_on(old) && is_on(new),
-    }
-}
-
-/// A value as a number that can be compared. An invalid one counts as the weakest.
-fn amount(kind: Kind, variable: &Variable, value: Option<&str>, listed: u32) -> u128 {
-    let ((Some(text), _) | (None, Unset::Value(text))) = (value, variable.unset) else {
-        // Without a number, a server waits for all other servers, and lets all clients be absent.
-        return if kind == Kind::Server { u128::MAX } else { 0 };
-    };
-    variable.amount(text, listed).unwrap_or(if variable.policy().weakens == Weakens::Raising {
-        u128::MAX
-    } else {
-        0
-    })
+    Variable::named(variable).is_some_and(|variable| variable.is_weakened(kind.role(), old, new, size))
 }
 
 #[cfg(test)]

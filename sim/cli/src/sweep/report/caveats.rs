@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use zipnet_reports::mutation::{MutatedStep, Need};
 use zipnet_reports::words::{counted, one_line};
 use zipnet_reports::{Caveat, Unchecked, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{DeclaredLeftover, Step};
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, LeavesKind, Step};
 use zipnet_scenarios_format::words::Word as _;
 use zipnet_sim_engine::site::Upgrade;
 
@@ -28,6 +29,7 @@ pub(super) fn of(task: &Task, judgement: &Judgement, unchecked: &Unchecked) -> V
     }
     add_runs(&mut list, task);
     add_sweep(&mut list, task);
+    add_mutation(&mut list, &judgement.steps);
 
     let of_runs = warnings::of(&Vec::from_iter(task.sweep.results()));
     let warnings = of_runs.into_iter().chain(warnings::of_items(&judgement.without_effect));
@@ -121,14 +123,14 @@ fn add_ending(list: &mut List, scenario: &Scenario) {
 
     let reason = strict.ends_stalled.as_deref().map(one_line);
     list.add_each("ends-stalled", "The state at the end was not checked (`ends_stalled`)", reason);
-    let leftovers = strict.leftovers();
+    let leftovers = strict.declarations();
     let summary = "What a procedure may leave behind, as its file declares";
     list.add_each("declared-leftover", summary, leftovers.iter().map(describe_leftover));
     let summary = "Problems that nodes may still report at the end, as the file declares";
     list.add_each("declared-cause", summary, strict.causes.iter().map(|cause| cause.name()));
 }
 
-fn describe_leftover(leftover: &DeclaredLeftover) -> String {
+fn describe_leftover(leftover: &DeclaredLeftover<LeavesKind>) -> String {
     let kind = leftover.kind.name();
     let Some(nodes) = &leftover.node else { return kind.to_owned() };
     format!("{kind} on {}", Vec::from_iter(nodes.0.iter().map(ToString::to_string)).join(" and "))
@@ -162,4 +164,10 @@ fn add_sweep(list: &mut List, task: &Task) {
     if task.mode.unlink && !task.scenario.has_messages {
         list.add("not-compared", "--unlink compared nothing: it needs a workload or a `publish` step");
     }
+}
+
+fn add_mutation(list: &mut List, steps: &[MutatedStep]) {
+    let precautions = steps.iter().filter(|step| step.need == Need::Precaution);
+    let summary = "Steps that were not shown to be needed, and stay as a `precaution`";
+    list.add_each("precaution", summary, precautions.map(|step| &step.id));
 }

@@ -3,10 +3,11 @@
 //! An operator can give each receiver another description, and a client whose settings differ from the others' stands out.
 
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::GroupSize;
 
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::{GroupSize, SHARED, Shared, weakens};
+use crate::tool::deployment::rules::settings::{SHARED, Shared, weakens};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Change {
