@@ -35,6 +35,8 @@ stage_runbooks() {
   sweep coded scenarios/runbooks --layout coded --seeds 3
 }
 
+stage_steps() { sweep steps scenarios/runbooks --send-as-join --mutate --seeds 6 --check-determinism 0; }
+
 stage_releases() {
   local simulator=target/debug/zipnet-sim-releases
   sweep releases scenarios/runbooks --releases mixed --seeds 5

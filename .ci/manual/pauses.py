@@ -34,7 +34,7 @@ def _measure(simulator: Path, scenario: Path) -> list[float]:
         return subprocess.run([simulator, *arguments], check=True, stdout=subprocess.PIPE, encoding="utf-8").stdout
 
     with tempfile.TemporaryDirectory() as folder:
-        options = ["--hardened", f"--seeds={SEEDS}", "--check-determinism=0", "--trace-all"]
+        options = ["--recommended", f"--seeds={SEEDS}", "--check-determinism=0", "--trace-all"]
         call("run", scenario, *options, "--traces", folder)
         return [
             longest_gap(call("export", trace, "--to=ndjson").splitlines()) for trace in Path(folder).glob("*.trace")

@@ -30,6 +30,8 @@ COMMANDS = {
     "admit": r"zipnet-tdx manifest sign|install .* release-manifest\.json",
     "publish": r"zipnet publish",
     "publish-statement": r"deployment publish ",
+    "set-descriptor": r"(deployment apply|zipnet join) .*--fingerprint",
+    "change-address": r"mv \$dir ",
     "allow-clients": r"updated allowed-clients|deployment count",
     "allow-servers": r"updated allowed-servers",
     "set-env ZIPNET_NEW_LOG": r"new-log\.conf",
@@ -74,7 +76,7 @@ def orphans(scenarios: list[Scenario], names: list[str]) -> Iterator[str]:
 
 def differences(page: Page, staging: Staging, scenarios: list[Scenario]) -> Iterator[str]:
     own = [scenario for scenario in scenarios if scenario.runbook == f"procedures/{staging.scenarios_of or page.name}"]
-    if staging.has_scenario and not own:
+    if not own:
         yield f"{page.name}: no scenario names this page"
     claims = {claim: step for step in page.steps for claim in step.claims}
     for claim in [*claims, *staging.unclaimed]:

@@ -24,7 +24,6 @@ class Staging:
     limits: list[Limit] = field(default_factory=list)
     commands_max: int = 0
     founds: bool = False
-    has_scenario: bool = True
     is_routine: bool = False
     starts_log: bool = False
 

@@ -211,6 +211,16 @@ fn an_edit_that_no_step_makes_is_named() {
             "ZIPNET_BOOTSTRAP on server-2, server-3, aggregator-1 and",
         ),
         (
+            "statement",
+            "[hardened]",
+            [
+                move_first,
+                "publish-statement = { operator = 'server-1', servers = 'server-1' }",
+                "wait = { for = '1s' }",
+            ],
+            "no statement has the new address of server-1",
+        ),
+        (
             "newcomer",
             "[hardened]",
             ["wait = { for = '1s' }", admit, join],

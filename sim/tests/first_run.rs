@@ -322,17 +322,6 @@ fn assert_written(folder: &Folder, files: &[&str]) {
     }
 }
 
-impl Said {
-    /// No line is longer than 80 characters, except for the commands to copy.
-    fn fits(&self) {
-        let is_command =
-            |line: &str| line.contains("smallest: ") || line.trim_start().starts_with("zipnet-sim ");
-        for line in self.out.lines().chain(self.err.lines()).filter(|line| !is_command(line)) {
-            assert!(console::measure_text_width(line) <= 80, "{line}");
-        }
-    }
-}
-
 #[track_caller]
 fn matches(text: &str, pattern: &str) {
     assert!(Regex::new(pattern).unwrap().is_match(text), "{pattern} does not match:\n{text}");

@@ -97,6 +97,15 @@ impl Said {
         self
     }
 
+    /// No line is longer than 80 characters, except for the commands to copy.
+    pub(crate) fn fits(&self) {
+        let is_command =
+            |line: &str| line.contains("smallest: ") || line.trim_start().starts_with("zipnet-sim ");
+        for line in self.out.lines().chain(self.err.lines()).filter(|line| !is_command(line)) {
+            assert!(console::measure_text_width(line) <= 80, "{line}");
+        }
+    }
+
     /// Standard output followed by standard error.
     pub(crate) fn all(&self) -> String {
         format!("{}{}", self.out, self.err)

@@ -138,6 +138,8 @@ pub(super) async fn allow_servers<S: Site>(
 
 async fn publish<S: Site>(run: &mut Run<'_, S>, operator: NodeId, servers: &[NodeId]) -> StepResult {
     run.resignations.record_statement(operator, servers, run.cluster.now());
+    run.machines.peer_lists_mut().record_statement(servers);
+
     let answer = run.site().publish_statement(operator, servers);
     let published = run.wait_for(answer).await?;
     published.map_err(|reason| run.failures().not_converged(None, reason))

@@ -14,6 +14,7 @@ pub(super) fn missing_edits(survey: &Survey<'_>) -> Vec<Note> {
     notes.extend(missing_admissions(survey, Role::Server, ALLOWED_SERVERS, "allow-servers"));
     notes.extend(missing_admissions(survey, Role::Client, ALLOWED_CLIENTS, "allow-clients"));
     notes.extend(missing_descriptors(survey));
+    notes.extend(unpublished_addresses(survey));
     notes
 }
 
@@ -99,4 +100,22 @@ fn missing_descriptors(survey: &Survey<'_>) -> Option<Note> {
         cast.names(&nodes)
     );
     Some(Note::on(Omission::MissingEdit, nodes, text))
+}
+
+/// The simulator writes the present addresses into the first statements of every descriptor.
+fn unpublished_addresses(survey: &Survey<'_>) -> Option<Note> {
+    let cast = survey.cast;
+    let mut servers = survey.in_service.clone();
+    servers.retain(|node| {
+        cast.get(*node).role == Role::Server && survey.machines.peer_lists().has_moved_since_statement(*node)
+    });
+    if servers.is_empty() || !cast.is_hardened() {
+        return None;
+    }
+
+    let text = format!(
+        "no statement has the new address of {}; publish it with `publish-statement`",
+        cast.names(&servers)
+    );
+    Some(Note::on(Omission::MissingEdit, servers, text))
 }

@@ -27,6 +27,8 @@ struct NodeState {
     given_bootstrap: Option<Vec<Entry>>,
     /// How often its address has changed.
     moves: u32,
+    /// The value of `moves` when a statement last gave its address.
+    stated_moves: u32,
     /// That of its latest process.
     endpoint: Option<Endpoint>,
 }
@@ -111,6 +113,17 @@ impl PeerLists {
 
     pub(crate) fn record_move(&mut self, node: NodeId) {
         self.nodes[node].moves += 1;
+    }
+
+    /// Called when an operator signs a statement that gives the addresses of these servers.
+    pub(crate) fn record_statement(&mut self, servers: &[NodeId]) {
+        for &server in servers {
+            self.nodes[server].stated_moves = self.nodes[server].moves;
+        }
+    }
+
+    pub(crate) fn has_moved_since_statement(&self, server: NodeId) -> bool {
+        self.nodes[server].stated_moves != self.nodes[server].moves
     }
 
     /// Called before a node starts. Its files are written when it does so for the first time.

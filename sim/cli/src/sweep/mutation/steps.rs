@@ -8,6 +8,9 @@ use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
 use zipnet_scenarios_format::scenario::Step;
 use zipnet_scenarios_format::verbs::Do;
 
+const WAIT_ADVICE: &str = "Add the fault or the later check for which it is harmful to go on too early. If the step \
+                           only observes, say so in `precaution`.";
+
 /// A mistake with its result.
 type Tried<'a> = (&'a Mistake, &'a MutantResult);
 
@@ -65,7 +68,7 @@ fn find_gap<'a>(kind: StepKind, tried: &[Tried<'a>]) -> Option<&'a Mistake> {
 fn advice(step: &Step, kind: StepKind, omission: &Mistake) -> String {
     match kind {
         StepKind::Incident => return "Wait for the symptom of this incident, or check it.".to_owned(),
-        StepKind::Wait => return "Add the fault that makes it harmful to go on too early.".to_owned(),
+        StepKind::Wait => return WAIT_ADVICE.to_owned(),
         StepKind::Operation | StepKind::Assertion => {}
     }
 
