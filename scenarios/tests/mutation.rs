@@ -37,9 +37,8 @@ check.rounds-went-on = { since = 'b', gap = '1m' }";
 #[test]
 fn every_step_action_wait_and_role_gets_a_mutant() {
     let expected = [
-        "a: skipped",
         "b: skipped",
-        "b: without server-3",
+        "b: server-3 left out",
         "b: exchanged with `c`",
         "b: exchanged with `d`",
         "c: skipped",
@@ -48,7 +47,7 @@ fn every_step_action_wait_and_role_gets_a_mutant() {
         "c: without `until.leader`",
         "d: skipped",
         "d: without `do.restart`",
-        "d: without client-2",
+        "d: client-2 left out",
     ];
     assert_eq!(listed(ROLLOUT), expected);
 }
@@ -59,7 +58,7 @@ fn an_operator_cannot_skip_an_incident_and_a_message_only_asserts() {
 do.crash = { node = 'client:all' }; until.stalled = { for = '9s' }
 do.start = { node = 'client:all' }
 do.publish = { node = 'client-1', payload = 'x' }";
-    assert_eq!(listed(steps), ["a: without `do.crash`", "b: skipped", "b: without client-3"]);
+    assert_eq!(listed(steps), ["a: without `do.crash`", "b: skipped", "b: client-3 left out"]);
 }
 
 #[test]
@@ -67,10 +66,10 @@ fn the_omitted_node_is_one_that_the_step_selects() {
     let steps = "
 do.stop = { node = ['server-1', 'server-2'] }
 do.stop = { node = ['server:all', 'aggregator:all'] }";
-    assert_eq!(listed(steps)[3..], ["b: skipped", "b: without server-3", "b: without aggregator-1"]);
-    assert_eq!(mutant(steps, "b: without server-3").unwrap().steps[1].except[0].to_string(), "server-3");
+    assert_eq!(listed(steps)[3..], ["b: skipped", "b: server-3 left out", "b: aggregator-1 left out"]);
+    assert_eq!(mutant(steps, "b: server-3 left out").unwrap().steps[1].except[0].to_string(), "server-3");
     assert_eq!(
-        mutant(steps, "a: without server-2").unwrap().steps[0].acts[0].verb.to_string(),
+        mutant(steps, "a: server-2 left out").unwrap().steps[0].acts[0].verb.to_string(),
         "stop server-1"
     );
 }
@@ -98,6 +97,6 @@ fn a_skipped_step_keeps_its_id_and_the_lines_of_the_others() {
 #[test]
 fn a_mutant_that_does_not_exist_is_refused() {
     let errors =
-        zipnet_scenarios::read("", &format!("{}[mutant]\nnumber = 13\n", text(ROLLOUT))).unwrap_err();
-    assert_eq!(errors[0].expected, "one of the 12 mutants of this scenario");
+        zipnet_scenarios::read("", &format!("{}[mutant]\nnumber = 12\n", text(ROLLOUT))).unwrap_err();
+    assert_eq!(errors[0].expected, "one of the 11 mutants of this scenario, counted from 1");
 }

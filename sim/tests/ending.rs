@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use crate::folder::Folder;
 use crate::support::{
     Said, has, has_all, json_runs, read_scenario, scratch, shipped, shipped_text, simulator,
 };
@@ -259,6 +260,48 @@ stop = { node = 'aggregator-2' }";
 
     let declared = "[hardened]\n[strict]\ncomplete = true\nleaves = ['weaker-setting', 'clients-pending', 'stopped-node']";
     assert_eq!(warnings_of("weaker", steps, declared), "{}");
+}
+
+#[test]
+fn roles_must_end_with_the_same_descriptor() {
+    let change = |nodes: &str| {
+        let steps = format!(
+            "set-descriptor = {{ node = {nodes}, min_operators = 3 }}\nrestart = {{ node = {nodes} }}"
+        );
+        warnings_of("descriptors", &steps, "[hardened]\n[strict]")
+    };
+    has(&change("['server:all', 'aggregator:all']"), "min_operators differs: 2 on client-1");
+    assert_eq!(change("['server:all', 'aggregator:all', 'client:all']"), "{}");
+}
+
+#[test]
+fn a_missing_clean_up_is_named() {
+    let retire =
+        "{ retire = { node = 'server-3' } }, { wait = { for = '15s' } }, { stop = { node = 'server-3' } }";
+    let boot = "{ admit = { images = ['v1', 'v2'] } }, { upgrade = { node = 'server:all', image = 'v2' } }, \
+                { restart = { node = 'server:all' } }";
+    let rotate = "{ set-env = { node = 'server:all', env = { ZIPNET_COMMITTEE_SECRET = 'secret:new' } } }, \
+                  { restart = { node = 'server:all' } }, { wait = { for = '60s' } }";
+    for (kind, topology, table, change, clean_up) in [
+        ("not-wiped", "", "", retire, "{ wipe = { node = 'server-3' } }"),
+        ("unused-image", "image = 'v1'", "", boot, "{ admit = { images = ['v2'] } }"),
+        (
+            "log-not-ended",
+            "archives = 'client-3'",
+            "[hardened]",
+            rotate,
+            "{ end-logs = { from = 'client-3' } }",
+        ),
+    ] {
+        let head = HEAD.replace("clients = 3", &format!("clients = 3\n{topology}"));
+        let warns = |actions: &str| {
+            let here = Folder::temporary();
+            here.write("a.toml", format!("{head}do = [{actions}]\n{table}\n"));
+            here.exits("run a.toml --seed 0 --check-determinism 0", 0).out.contains(kind)
+        };
+        assert!(warns(change), "{kind}");
+        assert!(!warns(&format!("{change}, {clean_up}")), "{kind}");
+    }
 }
 
 #[test]

@@ -54,8 +54,8 @@ fn an_unnoticed_omission_is_reported_everywhere_and_also_by_shards() {
     here.write("a.toml", SCENARIO);
     let said = here.exits(&format!("{RUN} --results all --report report --statement statement"), 3);
     assert_says(&said.out, "step start: needed skipped: `verify` fails: ");
-    assert_says(&said.out, "step verify: precaution: It only looks. nothing notices: skipped");
-    assert_says(&said.out, "step restart: unverified without `do.restart`: `restart` fails: ");
+    assert_says(&said.out, "step verify: precaution: It only looks. skipped: nothing notices");
+    assert_says(&said.out, "step restart: unverified skipped: nothing notices");
     assert_says(&said.out, "3 steps: 1 needed, 1 precaution, 1 unverified");
     said.fits();
     has(&here.read("report"), "With one mistake at a time");
@@ -64,16 +64,31 @@ fn an_unnoticed_omission_is_reported_everywhere_and_also_by_shards() {
 
     let steps = steps_in(&here.read("all"));
     let without_client = &steps[0]["mutants"][1];
-    assert_eq!(without_client["mistake"], "without client-2");
+    assert_eq!(without_client["mistake"], "client-2 left out");
     let command = without_client["reproduce"].as_str().unwrap().strip_prefix("zipnet-sim ").unwrap();
     let words = without_client["detail"].as_str().unwrap().strip_prefix("`verify` fails: ").unwrap();
     assert_says(&here.exits(command, 6).out, words);
 
     // The second shard has no seed, but half of the mutants.
-    here.exits(&format!("{RUN} --shard 1/2 --results one"), 0);
+    has(&here.exits(&format!("{RUN} --shard 1/2 --results one"), 0).out, "this sweep did not try");
     here.exits(&format!("{RUN} --shard 2/2 --results two"), 0);
     here.exits("merge one two --results merged", 3);
     assert_eq!(steps_in(&here.read("merged")), steps);
+}
+
+#[test]
+fn a_passing_mutant_names_its_mistake() {
+    let here = Folder::temporary();
+    here.write("a.toml", SCENARIO);
+    let said = here.exits("run mutant-5:a.toml --seed 0 --check-determinism 0", 0);
+    assert_says(&said.out, "this mistake was made in it: step restart: skipped");
+}
+
+#[test]
+fn the_first_scenario_of_a_project_has_no_unverified_step() {
+    let here = Folder::temporary();
+    here.exits("init .", 0);
+    has(&here.exits("run scenarios --mutate --seeds 2 --mutant-seeds 1", 0).out, "1 precaution");
 }
 
 #[test]

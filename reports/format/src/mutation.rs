@@ -48,8 +48,10 @@ pub enum Need {
 pub struct MutantResult {
     /// Its number in the scenario, counted from one.
     pub number: u64,
-    /// The mistake, such as `skipped` or `without server-3`.
+    /// The mistake, such as `skipped` or `server-3 left out`.
     pub mistake: String,
+    /// Whether the step counts as needed only if the scenario notices it.
+    pub required: bool,
     /// Whether the scenario notices it.
     pub outcome: MutantOutcome,
     /// The first line of the failure, the reason why it proves nothing, or a new warning of a run that passes.
@@ -115,7 +117,7 @@ impl MutantResult {
         match self.outcome {
             MutantOutcome::Noticed => detail.clone(),
             MutantOutcome::Unnoticed if detail.is_empty() => "nothing notices".to_owned(),
-            MutantOutcome::Unnoticed => format!("passes, with the warning {detail}"),
+            MutantOutcome::Unnoticed => format!("passes with a warning: {detail}"),
             MutantOutcome::Invalid => format!("proves nothing: {detail}"),
         }
     }

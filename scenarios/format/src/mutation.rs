@@ -44,6 +44,17 @@ pub enum Mistake {
     Exchange(usize),
 }
 
+impl Mistake {
+    /// Whether a step counts as needed only if this is noticed. Most waits are assertions too, and many orders are right.
+    #[must_use]
+    pub const fn must_be_noticed(&self) -> bool {
+        match self {
+            Self::SkipStep | Self::OmitAction(_) | Self::OmitNode(_) => true,
+            Self::OmitPause(_) | Self::OmitUntil(_) | Self::Exchange(_) => false,
+        }
+    }
+}
+
 /// All mutants of a scenario, in the order of its steps.
 #[must_use]
 pub fn mutants(scenario: &Scenario) -> Vec<Mutant> {
@@ -105,6 +116,8 @@ impl Mutant {
     #[must_use]
     pub fn applied_to(&self, scenario: &Scenario) -> Scenario {
         let mut mutated = scenario.clone();
+        mutated.mistake = Some(format!("step {}: {}", scenario.steps[self.step].id, self.describe(scenario)));
+
         let step = &mut mutated.steps[self.step];
         match &self.mistake {
             Mistake::SkipStep => {
@@ -148,7 +161,7 @@ impl Mutant {
                 let position = if has_twin { format!(" (wait {})", index + 1) } else { String::new() };
                 format!("without `until.{verb}`{position}")
             }
-            Mistake::OmitNode(node) => format!("without {node}"),
+            Mistake::OmitNode(node) => format!("{node} left out"),
             Mistake::Exchange(later) => format!("exchanged with `{}`", scenario.steps[*later].id),
         }
     }

@@ -10,6 +10,12 @@ pub enum Omission {
     MissingEdit,
     /// A node ends with less protection than it began with.
     WeakerSetting,
+    /// A retired server still has its state.
+    NotWiped,
+    /// A manifest admits an image that was replaced.
+    UnusedImage,
+    /// No statement ends an earlier log.
+    LogNotEnded,
     /// The status note of this name.
     ClientsPending,
     /// The status note of this name.
@@ -31,6 +37,17 @@ impl Word for Omission {
             Self::WeakerSetting,
             "weaker-setting",
             "A variable or a descriptor's floor protects a node less than at the start.",
+        ),
+        (Self::NotWiped, "not-wiped", "A server has retired and stopped, but its disk was not wiped."),
+        (
+            Self::UnusedImage,
+            "unused-image",
+            "A manifest still admits an image that every guest has replaced.",
+        ),
+        (
+            Self::LogNotEnded,
+            "log-not-ended",
+            "An archive or resuming reader has seen a new log begin, but no `end-logs` followed.",
         ),
         (Self::ClientsPending, "clients-pending", "A server's allow-list still has pending clients."),
         (Self::StandbyNotLinked, "standby-not-linked", "A server lists a standby that is not connected."),

@@ -150,12 +150,13 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         Some(Control { guard: guard?, nodes: nodes? })
     });
     let strict = one(&mut body, "strict", strict);
-    let mutant = one(&mut body, "mutant", |body| body.take::<Int<1, { u64::MAX }>>("number", None));
+    let mutant = one(&mut body, "mutant", |body| body.take::<Int<0, { u64::MAX }>>("number", None));
     body.finish();
     schema?;
     let is_hardened = hardened.as_ref()?.is_some();
     let (operators, floors, exact_lists) = hardened?.unwrap_or_default();
     let mut scenario = Scenario {
+        mistake: None,
         title: title?,
         prose: prose?,
         tags: tags?.unwrap_or_default(),

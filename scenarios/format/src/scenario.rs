@@ -49,6 +49,8 @@ pub struct Scenario {
     pub limits: Limits,
     /// The deployments; the first one is that of `[topology]`, and its name is empty.
     pub deployments: Vec<Deployment>,
+    /// The mistake that `[mutant]` has made in the steps, in words.
+    pub mistake: Option<String>,
     /// Whether every deployment has a descriptor, floors, named aggregators and allow-lists.
     pub hardened: bool,
     /// If set, the scenario is hardened, and nodes also get the values that `zipnet deployment create` writes. See

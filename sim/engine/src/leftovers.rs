@@ -5,7 +5,7 @@
 //! | `unfinished` | nodes that were left down or not restarted, and commands that were not completed or withdrawn |
 //! | `inconsistencies` | faulty machines, shared identities, outdated statements and suspicious settings |
 //! | `usage` | settings, lists and binaries that differ between nodes |
-//! | `omissions` | stopped standbys, `missing_edits` that the simulator has made, and the `weakening` of a setting |
+//! | `omissions` | `missing_edits` that the simulator has made, `missing_clean_up`, the `weakening` of a setting, and more |
 
 pub(crate) use self::inconsistencies::{ignored_settings, inconsistencies};
 pub(crate) use self::missing_edits::preset_newcomers;
@@ -16,6 +16,7 @@ pub(crate) use self::unfinished::{open_partitions, unfinished};
 pub(crate) use self::usage::{explain_usage, half_done_changes};
 
 mod inconsistencies;
+mod missing_clean_up;
 mod missing_edits;
 mod note;
 mod omissions;

@@ -81,7 +81,7 @@ fn a_check_over_all_seeds_has_a_trend() {
     folder.write("results.jsonl", "");
     limit("1ms");
     has(&sweep("--seeds 1", 1), "[new] violated: fast, over all seeds");
-    has_all(&sweep("--seed 0", 0), &["[untested] violated: fast", "unchanged scenario: fast"]);
+    has_all(&sweep("--seed 0", 0), &["[untested] violated: fast", "searches skip: fast"]);
     has(&sweep("--seeds 1", 1), "[ongoing] violated: fast");
     limit("1m");
     has(&sweep("--seeds 1", 0), "[resolved] violated: fast");

@@ -11,9 +11,9 @@ pub enum StepKind {
     Operation,
     /// Something happens that no operator does, such as a crash.
     Incident,
-    /// The operator waits before a later change.
+    /// The operator waits between two changes.
     Wait,
-    /// It only checks, tries a message, or waits after the last change.
+    /// It only checks, tries a message, or waits before the first change or after the last one.
     Assertion,
 }
 
@@ -30,7 +30,11 @@ impl StepKind {
             Self::Incident
         } else if has(is_change) {
             Self::Operation
-        } else if waits && !publishes && precedes_a_change(scenario, index) {
+        } else if waits
+            && !publishes
+            && follows_a_change(scenario, index)
+            && precedes_a_change(scenario, index)
+        {
             Self::Wait
         } else {
             Self::Assertion
@@ -48,9 +52,18 @@ pub(super) fn precedes_a_change(scenario: &Scenario, index: usize) -> bool {
     let step = &scenario.steps[index];
     let is_looped = step.for_each.is_some() || step.with.is_some();
     let first = if is_looped { super::exchange::block_of(&scenario.steps, index).start } else { index + 1 };
+    has_change(scenario, &scenario.steps[first..])
+}
 
-    let changes = |step: &Step| step.acts.iter().any(|action| is_change(&action.verb));
-    scenario.steps[first..].iter().any(|later| scenario.executes(later) && changes(later))
+/// A wait before the first change only lets the simulated instance start, which a real one has long done.
+fn follows_a_change(scenario: &Scenario, index: usize) -> bool {
+    let block = super::exchange::block_of(&scenario.steps, index);
+    has_change(scenario, &scenario.steps[..block.end])
+}
+
+fn has_change(scenario: &Scenario, steps: &[Step]) -> bool {
+    let mut executed = steps.iter().filter(|step| scenario.executes(step));
+    executed.any(|step| step.acts.iter().any(|action| is_change(&action.verb)))
 }
 
 const fn is_incident(action: &Do) -> bool {

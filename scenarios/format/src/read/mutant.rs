@@ -9,9 +9,9 @@ use crate::scenario::Scenario;
 pub(super) fn select(scenario: &Scenario, number: u64, root: &mut Body<'_, '_, '_>) -> Option<Scenario> {
     let span = root.value_span("mutant");
     let all = mutants(scenario);
-    let index = usize::try_from(number - 1).unwrap_or(usize::MAX);
+    let index = usize::try_from(number.wrapping_sub(1)).unwrap_or(usize::MAX);
     let Some(mutant) = all.get(index) else {
-        let expected = format!("one of the {} mutants of this scenario", all.len());
+        let expected = format!("one of the {} mutants of this scenario, counted from 1", all.len());
         root.reader.error(Kind::OutOfRange, span, expected, format!("the number {number}"));
         return None;
     };

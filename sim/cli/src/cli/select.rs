@@ -44,10 +44,10 @@ pub(super) struct SelectFlags {
     /// Other commands take the PATH hardened:FILE.
     #[arg(long)]
     hardened: bool,
-    /// Treat warnings as failures, as a `[strict]` table in the file does.
+    /// Fail unfinished procedures and useless steps, as a `[strict]` table in the file does.
     ///
-    /// Each run must then end with a delivered message, and leave nothing behind. Other commands take the PATH
-    /// strict:FILE.
+    /// Each run must then end with a delivered message, and leave nothing behind. Omissions fail only with
+    /// `complete = true` in that table. Other commands take the PATH strict:FILE.
     #[arg(long)]
     strict: bool,
     /// Use this layout instead of that of the files.

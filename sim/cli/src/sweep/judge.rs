@@ -102,8 +102,8 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
     let hunt = task.hunt.as_ref().map(|hunt| hunted(task, hunt, unfinished, &mut findings));
     let has_held = task.failed_seeds().next().is_none();
     let steps = task.mutation.as_ref().filter(|_| has_held).map(Mutation::steps).unwrap_or_default();
-    if !unfinished && !task.is_shard {
-        findings.extend(unverified(&steps));
+    if !unfinished {
+        findings.extend(unverified(&steps, task.is_shard));
     }
     for reported in &task.reported {
         if findings.iter().all(|it| (it.verdict, &it.property) != (reported.verdict, &reported.property)) {
@@ -188,17 +188,18 @@ fn ineffective(item: &Item, runs: usize) -> Finding {
     Finding { line: item.line, ..finding(Verdict::Inconclusive, &item.id, &sentence, detail) }
 }
 
-/// The finding for the steps that are neither shown to be needed nor declared precautions.
-fn unverified(steps: &[MutatedStep]) -> Option<Finding> {
-    let open = steps.iter().filter(|step| matches!(step.need, Need::Unverified | Need::Undecided));
-    let open = Vec::from_iter(open);
+/// The finding for the steps that are neither shown to be needed nor declared precautions. A shard leaves the
+/// undecided ones to `merge`.
+fn unverified(steps: &[MutatedStep], is_shard: bool) -> Option<Finding> {
+    let is_open = |need| need == Need::Unverified || need == Need::Undecided && !is_shard;
+    let open = Vec::from_iter(steps.iter().filter(|step| is_open(step.need)));
     let line = open.first()?.line;
 
     let ids = Vec::from_iter(open.iter().map(|step| format!("`{}`", step.id))).join(", ");
-    let sentence = "Every step is shown to be needed, or has a `precaution` that says why it stays.";
+    let sentence = "Every step must be shown to be needed, or have a `precaution`.";
     Some(Finding {
         line,
-        ..finding(Verdict::Inconclusive, STEPS_ARE_NEEDED, sentence, format!("not shown: {ids}"))
+        ..finding(Verdict::Inconclusive, STEPS_ARE_NEEDED, sentence, format!("That does not hold for {ids}."))
     })
 }
 

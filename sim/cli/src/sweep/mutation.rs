@@ -132,6 +132,7 @@ impl Mutation {
         let result = MutantResult {
             number: count(index + 1),
             mistake: self.mutants[index].describe(&self.scenario),
+            required: self.mutants[index].mistake.must_be_noticed(),
             outcome: judged.outcome,
             detail: judged.detail,
             runs: count(runs.len()),

@@ -408,10 +408,10 @@ impl<'o> Reporter<'o> {
         lines.join("\n")
     }
 
-    /// The list of what a pass does not cover, and an empty line. Nothing if the list is empty.
+    /// The list of what a pass does not cover, and an empty line. Nothing if the list is empty, or no run has passed.
     fn not_covered(&self) -> Vec<String> {
         let groups = self.page.not_covered();
-        if groups.is_empty() {
+        if groups.is_empty() || self.tally.passed() == 0 {
             return Vec::new();
         }
         let named_max = if self.options.verbose { usize::MAX } else { NAMED_MAX };

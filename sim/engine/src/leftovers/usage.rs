@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use self::input::{Flaw, Input, Peers, Topic};
 pub(super) use self::lists::is_accepted;
-pub(super) use self::settings::DESCRIPTOR_TERMS;
+pub(super) use self::settings::{DESCRIPTOR_TERMS, descriptor_values, image};
 use self::table::{Row, Table};
 use super::note::{Note, grouped};
 use super::survey::Survey;

@@ -229,7 +229,8 @@ do.reset = {{ target = "server:any", mean_gap = {gap} }}
 fn leftovers(topology: &Topology, last: &Description) -> String {
     let has_archive = topology.nodes.iter().any(|node| node.kind == Kind::Archive);
     let optional = ["unusual-duration", "differing-settings", "weaker-setting", "outdated-list"].into_iter();
-    let optional = optional.chain(has_archive.then_some("archive-outage"));
+    let optional =
+        optional.chain(has_archive.then_some(["archive-outage", "log-not-ended"]).into_iter().flatten());
     let optional = optional.chain((last.of_kind(Kind::Server).count() < 3).then_some("few-voters"));
     let optional = optional.chain((!last.pending.is_empty()).then_some("clients-pending"));
     let mut leaves = Vec::from_iter(optional.map(|kind| format!("{{ kind = \"{kind}\", optional = true }}")));

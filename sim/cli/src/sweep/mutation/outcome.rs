@@ -15,7 +15,7 @@ pub(super) struct Judged {
 
 pub(super) fn of_invalid_file(errors: &[Diagnostic]) -> Judged {
     let reasons = errors.iter().map(|error| format!("expected {}, found {}", error.expected, error.found));
-    let detail = format!("the file is invalid: {}", Vec::from_iter(reasons).join("; "));
+    let detail = format!("the scenario would be invalid ({})", Vec::from_iter(reasons).join("; "));
     Judged { outcome: MutantOutcome::Invalid, detail }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn of_passes(runs: &[RunResult], originals: &[&RunResult]) -> Judged 
         return Judged { outcome: MutantOutcome::Unnoticed, detail };
     }
 
-    // A strict sweep of the mutant would be inconclusive for such an item.
+    // A later step without effect is no harm to the deployment.
     let items = items_of(runs);
     let original_items = items_of(originals.iter().copied());
     let mut lost = items.without_effect().filter(|item| {
@@ -54,13 +54,8 @@ pub(super) fn of_passes(runs: &[RunResult], originals: &[&RunResult]) -> Judged 
             original_items.without_effect().any(|other| (other.line, &other.what) == (item.line, &item.what));
         !item.precautionary && !never_had_effect
     });
-    match lost.next().filter(|_| runs.iter().any(|run| run.strict)) {
-        Some(item) => {
-            let detail = format!("`{}` in `{}` merely has no effect", item.what, item.id);
-            Judged { outcome: MutantOutcome::Invalid, detail }
-        }
-        None => Judged { outcome: MutantOutcome::Unnoticed, detail: String::new() },
-    }
+    let detail = lost.next().map(|item| format!("`{}` in the step `{}` has no effect", item.what, item.id));
+    Judged { outcome: MutantOutcome::Unnoticed, detail: detail.unwrap_or_default() }
 }
 
 fn items_of<'a>(runs: impl IntoIterator<Item = &'a RunResult>) -> Items {

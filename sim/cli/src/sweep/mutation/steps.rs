@@ -8,9 +8,6 @@ use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
 use zipnet_scenarios_format::scenario::Step;
 use zipnet_scenarios_format::verbs::Do;
 
-const WAIT_ADVICE: &str = "Add the fault or the later check for which it is harmful to go on too early. If the step \
-                           only observes, say so in `precaution`.";
-
 /// A mistake with its result.
 type Tried<'a> = (&'a Mistake, &'a MutantResult);
 
@@ -40,7 +37,9 @@ pub(super) fn judge(
             line: step.place.line,
             need,
             precaution: step.precaution.clone(),
-            advice: gap.filter(|_| need == Need::Unverified).map(|mistake| advice(step, kind, mistake)),
+            advice: gap
+                .filter(|_| need == Need::Unverified)
+                .map(|mistake| advice(scenario, step, kind, mistake)),
             mutants: tried.into_iter().map(|(_, result)| result.clone()).collect(),
         });
     }
@@ -50,33 +49,50 @@ pub(super) fn judge(
 /// The first omission that keeps a step from counting as needed.
 ///
 /// Skipping a step removes its own waits and checks too, so an assertion that only repeats its action shows nothing.
-/// Waits and the order of steps are reported, but not required: most waits are assertions too, and many orders are right.
+/// A mutant that proves nothing is left aside, but then another one must be noticed.
 fn find_gap<'a>(kind: StepKind, tried: &[Tried<'a>]) -> Option<&'a Mistake> {
-    let is_noticed = |result: &MutantResult| result.outcome == MutantOutcome::Noticed;
-    if kind == StepKind::Incident && tried.iter().any(|(_, result)| is_noticed(result)) {
-        return None;
-    }
-
-    let is_gap = |(mistake, result): &&Tried<'a>| match mistake {
-        Mistake::SkipStep | Mistake::OmitAction(_) | Mistake::OmitNode(_) => !is_noticed(result),
-        Mistake::OmitPause(_) | Mistake::OmitUntil(_) | Mistake::Exchange(_) => false,
+    let first_with = |outcome| {
+        let found = tried.iter().find(|(_, result)| result.required && result.outcome == outcome);
+        found.map(|(mistake, _)| *mistake)
     };
-    tried.iter().find(is_gap).map(|(mistake, _)| *mistake)
+    let unnoticed = first_with(MutantOutcome::Unnoticed);
+
+    match first_with(MutantOutcome::Noticed) {
+        Some(_) if kind == StepKind::Incident => None,
+        Some(_) => unnoticed,
+        None => unnoticed.or_else(|| first_with(MutantOutcome::Invalid)),
+    }
 }
 
 /// What a scenario lacks that does not notice this omission.
-fn advice(step: &Step, kind: StepKind, omission: &Mistake) -> String {
-    match kind {
-        StepKind::Incident => return "Wait for the symptom of this incident, or check it.".to_owned(),
-        StepKind::Wait => return WAIT_ADVICE.to_owned(),
-        StepKind::Operation | StepKind::Assertion => {}
-    }
+fn advice(scenario: &Scenario, step: &Step, kind: StepKind, omission: &Mistake) -> String {
+    let remedy = match kind {
+        StepKind::Incident => "Wait for the symptom of this incident, or check it.".to_owned(),
+        StepKind::Wait => {
+            "Add a fault that makes this wait longer, such as a partition, and check the outcome at the end."
+                .to_owned()
+        }
+        StepKind::Operation | StepKind::Assertion => later_check(step, omission),
+    };
 
+    let is_complete = scenario.strict.as_ref().is_some_and(|strict| strict.complete);
+    let first = if is_complete { "" } else { "Try `complete = true` in `[strict]` first. " };
+    format!("{first}{remedy} If no run can show the need, say why in the step's `precaution`.")
+}
+
+fn later_check(step: &Step, omission: &Mistake) -> String {
     let omitted = match omission {
         Mistake::OmitAction(index) => &step.acts[*index..=*index],
         _ => &step.acts[..],
     };
-    let assertion = omitted.iter().find_map(|action| assertion_for(&action.verb));
+
+    // A stop, start or restart usually serves another action of its step.
+    let is_auxiliary =
+        |action: &&Do| matches!(action, Do::Stop { .. } | Do::Start { .. } | Do::Restart { .. });
+    let (auxiliary, main): (Vec<_>, Vec<_>) =
+        omitted.iter().map(|action| &action.verb).partition(is_auxiliary);
+    let assertion = main.into_iter().chain(auxiliary).find_map(assertion_for);
+
     let assertion = assertion.unwrap_or("check what it achieves");
     match omission {
         Mistake::OmitNode(node) => format!("In a later step, {assertion}. Include {node}."),
@@ -90,9 +106,13 @@ const fn assertion_for(action: &Do) -> Option<&'static str> {
         Do::Start { .. } | Do::TryStart { .. } => {
             "require the node's part, as with `registry`, `roster` or `readiness`"
         }
-        Do::Stop { .. } => "check that the node has left, as with `registry`, `voters` or `exited`",
-        Do::Restart { .. } | Do::SetEnv { .. } | Do::SetDescriptor { .. } => {
-            "cause the situation that the new setting or process is for, and check what happens"
+        Do::Stop { .. } => "check what needs the node to be down, or that it has left `registry` or `voters`",
+        Do::Restart { .. } => "check what only a new process does",
+        Do::SetEnv { .. } => {
+            "cause what the old value would have allowed or prevented, such as a dropped peer's return"
+        }
+        Do::SetDescriptor { .. } => {
+            "cause what the old descriptor would have allowed or prevented, such as rounds after a resignation"
         }
         Do::Upgrade { .. } => {
             "check what the new build changes, as with `group-id`, or stop admitting the old image"
@@ -111,7 +131,6 @@ const fn assertion_for(action: &Do) -> Option<&'static str> {
         Do::PublishStatement { .. } => {
             "make the clients depend on the statement, as by stopping the servers or addresses that it replaces"
         }
-        Do::EndLogs { .. } => "require that a reader catches up, with `caught-up` and `gaps = 0`",
         Do::TransferLeadership { .. } => "stop the former leader, and bound the pause with `rounds-went-on`",
         Do::Admit { .. } => {
             "start a guest whose image this admits or excludes, and check it with `refused` or `roster`"

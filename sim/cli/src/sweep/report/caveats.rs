@@ -29,7 +29,9 @@ pub(super) fn of(task: &Task, judgement: &Judgement, unchecked: &Unchecked) -> V
     }
     add_runs(&mut list, task);
     add_sweep(&mut list, task);
-    add_mutation(&mut list, &judgement.steps);
+    if task.mode.mutate {
+        add_mutation(&mut list, &judgement.steps);
+    }
 
     let of_runs = warnings::of(&Vec::from_iter(task.sweep.results()));
     let warnings = of_runs.into_iter().chain(warnings::of_items(&judgement.without_effect));
@@ -61,7 +63,8 @@ fn add_properties(list: &mut List, unchecked: &Unchecked) {
     let Unchecked { off, without_case, previous_unjudged, previous_partly_judged, previous_waived } =
         unchecked;
     list.add_each("property-off", "Built-in checks that were turned off", off);
-    list.add_each(Caveat::PROPERTY_WITHOUT_CASE, "Built-in checks that had nothing to check", without_case);
+    let summary = "Built-in checks (see docs/reference/simulator.md) that had nothing to check";
+    list.add_each(Caveat::PROPERTY_WITHOUT_CASE, summary, without_case);
 
     let summary = "Built-in checks that say nothing about the previous release";
     list.add_each("previous-unjudged", summary, previous_unjudged);
@@ -109,6 +112,11 @@ fn add_steps(list: &mut List, scenario: &Scenario) {
     let (executed, skipped): (Vec<&Step>, Vec<&Step>) =
         scenario.steps.iter().partition(|step| scenario.executes(step));
 
+    list.add_each(
+        "mutant",
+        "The procedure as written, because this mistake was made in it",
+        &scenario.mistake,
+    );
     let summary = "Steps that were skipped, because they are for other settings";
     list.add_each("skipped-step", summary, skipped.iter().map(|step| &step.id));
     let exempt = executed.iter().filter(|step| step.may_do_nothing).map(|step| &step.id);
@@ -157,7 +165,7 @@ fn add_runs(list: &mut List, task: &Task) {
 }
 
 fn add_sweep(list: &mut List, task: &Task) {
-    let summary = "Checks that need --seeds and a simulation of the unchanged scenario";
+    let summary = "Checks over all seeds, which --seed, --live and searches skip";
     list.add_each("skipped-check", summary, skipped_checks(task));
     let left_out = (task.left_out > 0).then(|| counted(task.left_out, "run"));
     list.add_each("event-budget", "What the event budget left out", left_out);
@@ -167,7 +175,16 @@ fn add_sweep(list: &mut List, task: &Task) {
 }
 
 fn add_mutation(list: &mut List, steps: &[MutatedStep]) {
-    let precautions = steps.iter().filter(|step| step.need == Need::Precaution);
+    let having = |need| steps.iter().filter(move |step| step.need == need).map(|step| &step.id);
+
     let summary = "Steps that were not shown to be needed, and stay as a `precaution`";
-    list.add_each("precaution", summary, precautions.map(|step| &step.id));
+    list.add_each("precaution", summary, having(Need::Precaution));
+    list.add_each(
+        "undecided-step",
+        "Steps with mistakes that this sweep did not try",
+        having(Need::Undecided),
+    );
+    if steps.iter().all(|step| step.need == Need::Assertion) {
+        list.add("not-mutated", "--mutate tried nothing: it needs a passing procedure with a written action");
+    }
 }

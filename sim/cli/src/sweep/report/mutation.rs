@@ -7,7 +7,7 @@ use zipnet_reports::words::{counted, counted_len};
 use super::lines::{INDENT, short_time, verbatim};
 use crate::ui::terminal;
 
-/// The lines below that of a scenario. Unless `is_verbose`, a step shows only its first failure and what none noticed.
+/// The lines below that of a scenario. Unless `is_verbose`, a step shows at most one failure.
 pub(super) fn describe(steps: &[MutatedStep], is_verbose: bool) -> Vec<String> {
     let mut lines = Vec::new();
     for step in steps.iter().filter(|step| !step.mutants.is_empty()) {
@@ -17,36 +17,41 @@ pub(super) fn describe(steps: &[MutatedStep], is_verbose: bool) -> Vec<String> {
 
         if is_verbose {
             for mutant in &step.mutants {
-                lines.push(item(&format!("{}: {}", mutant.mistake, mutant.consequence())));
+                lines.push(consequence(mutant));
                 lines.extend(mutant.reproduce.as_ref().map(|command| verbatim(&format!("    {command}"))));
             }
         } else {
-            lines.extend(in_short(&step.mutants));
+            lines.extend(in_short(step));
         }
         lines.extend(step.advice.as_ref().map(|advice| item(&format!("hint: {advice}"))));
     }
     lines
 }
 
-fn in_short(mutants: &[MutantResult]) -> Vec<String> {
-    let is_plain_pass =
-        |mutant: &MutantResult| mutant.outcome == MutantOutcome::Unnoticed && mutant.detail.is_empty();
-    let first_noticed = mutants.iter().position(|mutant| mutant.outcome == MutantOutcome::Noticed);
+/// The mistakes that decide a step's result, and then the others that pass.
+fn in_short(step: &MutatedStep) -> Vec<String> {
+    let is_noticed = |mutant: &&MutantResult| mutant.outcome == MutantOutcome::Noticed;
+    let deciding = if step.need == Need::Needed {
+        Vec::from_iter(step.mutants.iter().find(is_noticed))
+    } else {
+        Vec::from_iter(step.mutants.iter().filter(|mutant| mutant.required && !is_noticed(mutant)))
+    };
+    let mut lines = Vec::from_iter(deciding.iter().copied().map(consequence));
 
-    let mut lines = Vec::new();
-    for (index, mutant) in mutants.iter().enumerate() {
-        let is_further_failure = mutant.outcome == MutantOutcome::Noticed && Some(index) != first_noticed;
-        if !is_further_failure && !is_plain_pass(mutant) {
-            lines.push(item(&format!("{}: {}", mutant.mistake, mutant.consequence())));
+    let others = step.mutants.iter().filter(|mutant| !deciding.contains(mutant));
+    let (passing, invalid): (Vec<_>, Vec<_>) =
+        others.filter(|mutant| !is_noticed(mutant)).partition(|it| it.outcome == MutantOutcome::Unnoticed);
+    for (heading, mutants) in [("unnoticed, but optional", passing), ("proves nothing", invalid)] {
+        let mistakes = Vec::from_iter(mutants.iter().map(|mutant| mutant.mistake.as_str()));
+        if !mistakes.is_empty() {
+            lines.push(item(&format!("{heading}: {}", mistakes.join("; "))));
         }
     }
-
-    let passes = mutants.iter().filter(|mutant| is_plain_pass(mutant));
-    let mistakes = Vec::from_iter(passes.map(|mutant| mutant.mistake.as_str()));
-    if !mistakes.is_empty() {
-        lines.push(item(&format!("nothing notices: {}", mistakes.join("; "))));
-    }
     lines
+}
+
+fn consequence(mutant: &MutantResult) -> String {
+    item(&format!("{}: {}", mutant.mistake, mutant.consequence()))
 }
 
 fn item(text: &str) -> String {
@@ -66,7 +71,7 @@ pub(super) fn summarize(steps: &[MutatedStep]) -> Vec<String> {
     vec![
         Need::summarize(&Vec::from_iter(steps.iter().map(|step| step.need))),
         format!(
-            "{}: {} noticed, {} unnoticed, {} invalid",
+            "{}: {} noticed, {} unnoticed, {} proving nothing",
             counted_len(mutants.len(), "mistake"),
             having(MutantOutcome::Noticed),
             having(MutantOutcome::Unnoticed),

@@ -66,14 +66,19 @@ fn describe(settings: &BTreeMap<&'static str, String>, name: &'static str) -> St
 
 /// The statements in descriptors may differ, because nodes pass the newest ones on.
 fn descriptor_terms(cast: &Cast, node: NodeId) -> Vec<Input> {
-    let Some((floors, operators)) = cast.descriptor_terms(node) else { return Vec::new() };
-    let values = floors.map(|floor| floor.to_string()).into_iter().chain([cast.ranges(operators)]);
+    let values = descriptor_values(cast, node);
     let peers = Peers::with_role_of(cast, node);
     DESCRIPTOR_TERMS
         .into_iter()
         .zip(values)
         .map(|(name, value)| Input::new(name, peers.clone(), Some(DifferingSettings), value).in_a_sentence())
         .collect()
+}
+
+/// A node's values of [`DESCRIPTOR_TERMS`], or none if it has no descriptor.
+pub(crate) fn descriptor_values(cast: &Cast, node: NodeId) -> Vec<String> {
+    let Some((floors, operators)) = cast.descriptor_terms(node) else { return Vec::new() };
+    floors.map(|floor| floor.to_string()).into_iter().chain([cast.ranges(operators)]).collect()
 }
 
 /// Members upgrade their clients at their own pace, and a rolling upgrade may not have reached a node yet.
@@ -141,6 +146,6 @@ fn collateral(survey: &Survey<'_>, node: NodeId) -> Option<Input> {
 }
 
 /// The image that a guest boots next.
-fn image<'r>(survey: &Survey<'r>, node: NodeId) -> Option<&'r Image> {
+pub(crate) fn image<'r>(survey: &Survey<'r>, node: NodeId) -> Option<&'r Image> {
     survey.machines.of(node).image.as_ref().or_else(|| survey.cast.image(node))
 }

@@ -471,6 +471,11 @@ impl Cast {
         self.statements(self.get(node).home)
     }
 
+    /// Whether the operators' later statements say where this log ends.
+    pub(crate) fn is_log_ended(&self, log: LogId) -> bool {
+        self.hardening.as_ref().is_some_and(|hardening| hardening.ended_logs.contains_key(&log))
+    }
+
     /// Replaces the client allow-list of a node, and returns it.
     pub(crate) fn allow_clients(
         &mut self,
