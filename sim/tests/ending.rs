@@ -316,6 +316,40 @@ fn an_omission_fails_only_a_complete_scenario() {
 }
 
 #[test]
+fn a_complete_procedure_may_remove_a_member_but_not_forget_one() {
+    let head = HEAD.replace("clients = 3", "clients = 4\ndown = 'client-4'");
+    let exits = |clients: &str, then: &str, code| {
+        let list =
+            format!("allow-clients = {{ node = ['server:all', 'aggregator:all'], clients = [{clients}] }}");
+        let here = Folder::temporary();
+        here.write(
+            "a.toml",
+            format!("{head}do = [{{ {list} }}, {then}]\n[hardened]\n[strict]\ncomplete = true"),
+        );
+        here.exits("run a.toml --seed 0 --check-determinism 0", code).out
+    };
+
+    exits("'client-1', 'client-2'", "{ wait = { for = '5s' } }", 0);
+    exits("'client-1', 'client-2'", "{ stop = { node = 'client-3' } }", 0);
+    has(
+        &exits("'client-1', 'client-2', 'client-4'", "{ start = { node = 'client-4' } }", 6),
+        "barred: client-3",
+    );
+}
+
+#[test]
+fn a_damaged_disk_needs_a_step_that_wipes_it() {
+    let damage =
+        "{ stop = { node = 'server-3' } }, { damage = { node = 'server-3', how = 'bit-rot', pages = 50 } }";
+    let start = "{ start = { node = 'server-3' } }, { wait = { for = '30s' } }]\n[strict]\ncomplete = true\n";
+
+    has(&run("damaged", &format!("do = [{damage}, {start}"), &[]).exits(6).out, "no step set it aside");
+    let wiped =
+        run("damaged", &format!("do = [{damage}, {{ wipe = {{ node = 'server-3' }} }}, {start}"), &[]);
+    assert!(!wiped.exits(0).out.contains("warning"));
+}
+
+#[test]
 fn every_runbook_is_complete() {
     for path in zipnet_scenarios::list(&shipped("runbooks")).unwrap() {
         assert!(read_scenario(&path).strict.as_ref().unwrap().complete, "{}", path.display());

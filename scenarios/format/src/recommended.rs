@@ -68,7 +68,7 @@ impl Scenario {
     #[must_use]
     pub fn lists_client(&self, deployment: &Deployment, number: u32) -> bool {
         !deployment.reads(Role::Client, number)
-            && (!self.exact_lists || deployment.starts(Role::Client, number))
+            && (!self.has_exact_lists() || deployment.starts(Role::Client, number))
     }
 
     /// The variables of a role whose values in the topology do not apply, because they are too weak.

@@ -8,8 +8,7 @@ use crate::omission::Omission;
 use crate::verbs::{Always, PlaceTable, Row, Verb, Verbs as _, tables};
 use crate::words::{
     Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, Layout, Leftover,
-    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, State, Subject, Update,
-    Word as _,
+    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, State, Subject, Update, Word,
 };
 
 #[path = "../../../core/facts/src/manual.rs"]

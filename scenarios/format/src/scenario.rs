@@ -481,6 +481,22 @@ impl Resolved {
 }
 
 impl Scenario {
+    /// Whether `[strict]` has `complete = true`.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.strict.as_ref().is_some_and(|strict| strict.complete)
+    }
+
+    /// Whether allow-lists omit the nodes that join later. A complete procedure that admits a member needs that.
+    #[must_use]
+    pub fn has_exact_lists(&self) -> bool {
+        let main = &self.deployments[0];
+        let has_newcomer = (1..=main.clients).any(|number| !main.starts(Role::Client, number));
+        let mut actions = self.steps.iter().flat_map(|step| &step.acts);
+        let admits = actions.any(|action| matches!(action.verb, Do::AllowClients { .. }));
+        self.exact_lists || self.is_complete() && has_newcomer && admits
+    }
+
     /// Whether a step runs in the scenario's configuration.
     #[must_use]
     pub fn executes(&self, step: &Step) -> bool {

@@ -123,7 +123,7 @@ impl<'r, S: Site> Processes<'r, S> {
     /// Follows the operator procedure for a corrupt state folder: wipes it and restarts the node.
     pub(crate) fn replace_damaged_disks(&mut self) -> StepResult {
         while let Some(node) = (0..self.cluster.cast().len()).find(|node| self.has_noticed_damage(*node)) {
-            self.machines.count_replaced_disk();
+            self.machines.record_replaced_disk(node);
             self.wipe(node)?;
             if !self.cluster.cast().is_kept_down(node) {
                 let servers = self.cluster.running_servers(self.cluster.cast().get(node).home);

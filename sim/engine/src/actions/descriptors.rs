@@ -102,7 +102,7 @@ pub(super) async fn allow_clients<S: Site>(
         let were_admitted = run.cluster.cast().allow_list(node, Role::Client).unwrap_or_default();
         let were_pending = run.cluster.cast().pending_clients(node);
         let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending);
-        run.machines.write_client_list(node);
+        run.machines.write_client_list(node, &were_admitted, &list.admitted());
 
         effects.push(run.effect_of().allow_list(node, Role::Client, &were_admitted, &list.admitted()));
         if list.pending != were_pending {

@@ -6,6 +6,7 @@ use zipnet_scenarios_format::scenario::Strict;
 
 use super::timeout::Timeout;
 use crate::failure::{StallCauses, StepResult, lasting_cause_candidates};
+use crate::leftovers::Survey;
 use crate::run::Run;
 use crate::site::Site;
 use crate::site::cast::{Cast, NodeId};
@@ -27,6 +28,8 @@ pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &Strict) -> St
     let unused_relays = lasting.get("relay-unused").map(|cause| cause.nodes.clone()).unwrap_or_default();
     retain(&mut lasting, |name, node| name != "no-broadcast" || !unused_relays.contains(&node));
     retain(&mut lasting, |name, _| declared.causes.iter().all(|cause| !cause.names().contains(&name)));
+    let removed = Survey::new(&run.cluster, &run.progress, &run.machines).removed_members;
+    retain(&mut lasting, |_, node| !removed.contains(&node));
 
     while !lasting.is_empty() && run.now() < deadline {
         run.wait(INTERVAL).await?;

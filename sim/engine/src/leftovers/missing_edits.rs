@@ -15,6 +15,7 @@ pub(super) fn missing_edits(survey: &Survey<'_>) -> Vec<Note> {
     notes.extend(missing_admissions(survey, Role::Client, ALLOWED_CLIENTS, "allow-clients"));
     notes.extend(missing_descriptors(survey));
     notes.extend(unpublished_addresses(survey));
+    notes.extend(replaced_disks(survey));
     notes
 }
 
@@ -118,4 +119,17 @@ fn unpublished_addresses(survey: &Survey<'_>) -> Option<Note> {
         cast.names(&servers)
     );
     Some(Note::on(Omission::MissingEdit, servers, text))
+}
+
+fn replaced_disks(survey: &Survey<'_>) -> Option<Note> {
+    let nodes = survey.nodes_where(|node| survey.machines.of(node).has_replaced_disk);
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let text = format!(
+        "a damaged state folder stopped {}, and no step set it aside; do that with `wipe` before `start`",
+        survey.cast.names(&nodes)
+    );
+    Some(Note::on(Omission::MissingEdit, nodes, text))
 }

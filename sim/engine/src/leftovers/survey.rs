@@ -15,6 +15,8 @@ pub(crate) struct Survey<'r> {
     pub(super) machines: &'r Machines,
     /// The nodes that have started, and that no step has left stopped.
     pub(super) in_service: Vec<NodeId>,
+    /// The members that a complete procedure has removed on every server. They may be stopped or barred.
+    pub(crate) removed_members: Vec<NodeId>,
     /// Within a `for_each`, a rolling change may not have reached a node yet.
     pub(super) is_in_loop: bool,
     /// By node.
@@ -29,13 +31,24 @@ impl<'r> Survey<'r> {
     ) -> Self {
         let cast = cluster.cast();
         let has_started = |node: NodeId| cluster.is_up(node) || cluster.site().exit(node).is_some();
+        let in_service =
+            Vec::from_iter((0..cast.len()).filter(|node| has_started(*node) && !cast.is_kept_down(*node)));
+
+        let is_removed = |member: &NodeId| {
+            let mut servers = Vec::from_iter(cast.of_role(cast.get(*member).home, Role::Server));
+            servers.retain(|server| in_service.contains(server));
+            let has_removed =
+                |server: &NodeId| machines.of(*server).removed_clients.contains(&cast.peer(*member));
+            progress.scenario().is_complete() && !servers.is_empty() && servers.iter().all(has_removed)
+        };
+        let removed_members = (0..cast.len()).filter(is_removed).collect();
+
         Self {
             cast,
             observed: cluster.observed(),
             machines,
-            in_service: (0..cast.len())
-                .filter(|node| has_started(*node) && !cast.is_kept_down(*node))
-                .collect(),
+            in_service,
+            removed_members,
             is_in_loop: progress.loop_node().is_some(),
             is_up: (0..cast.len()).map(|node| cluster.is_up(node)).collect(),
         }

@@ -56,7 +56,7 @@ fn stopped_nodes(survey: &Survey<'_>) -> Option<Note> {
     Some(note)
 }
 
-/// A server is needed unless it is retired, and an aggregator unless another one runs.
+/// A server is needed unless it is retired, a member unless it is removed, and an aggregator unless another one runs.
 pub(super) fn is_needed(survey: &Survey<'_>, node: NodeId) -> bool {
     let member = survey.cast.get(node);
     match member.role {
@@ -64,7 +64,7 @@ pub(super) fn is_needed(survey: &Survey<'_>, node: NodeId) -> bool {
         Role::Aggregator => {
             survey.running(member.home, Role::Aggregator).iter().all(|other| survey.cast.is_relay(*other))
         }
-        Role::Client => true,
+        Role::Client => !survey.removed_members.contains(&node),
     }
 }
 

@@ -57,6 +57,10 @@ pub(crate) struct Machine {
     ever_refused: BTreeSet<PeerId>,
     /// The roles whose allow-lists a step has written.
     pub(crate) written_allow_lists: BTreeSet<Role>,
+    /// The clients that a step has taken off its allow-list without adding another.
+    pub(crate) removed_clients: BTreeSet<PeerId>,
+    /// Whether the simulator has emptied its damaged disk, in place of a step.
+    pub(crate) has_replaced_disk: bool,
     /// The new servers that it had admitted to the committee before a step first wrote its allow-list.
     pub(crate) servers_before_list: Vec<NodeId>,
     /// Whether a step has given it a descriptor.
@@ -118,8 +122,15 @@ impl Machines {
         &mut self.peer_lists
     }
 
-    pub(crate) fn write_client_list(&mut self, node: NodeId) {
-        self.machines[node].written_allow_lists.insert(Role::Client);
+    pub(crate) fn write_client_list(&mut self, node: NodeId, old: &BTreeSet<PeerId>, new: &BTreeSet<PeerId>) {
+        let machine = &mut self.machines[node];
+        machine.written_allow_lists.insert(Role::Client);
+
+        machine.removed_clients.retain(|client| !new.contains(client));
+        // A list that admits somebody has more likely forgotten a member than removed it.
+        if new.is_subset(old) {
+            machine.removed_clients.extend(old.difference(new));
+        }
     }
 
     /// `admitted` has the new servers that the node's list has admitted to the committee so far.
@@ -189,7 +200,8 @@ impl Machines {
         self.refusals.retain(|(_, server)| *server != node);
     }
 
-    pub(crate) const fn count_replaced_disk(&mut self) {
+    pub(crate) fn record_replaced_disk(&mut self, node: NodeId) {
+        self.machines[node].has_replaced_disk = true;
         self.disks_replaced += 1;
     }
 

@@ -50,9 +50,7 @@ pub(super) fn of_passes(runs: &[RunResult], originals: &[&RunResult]) -> Judged 
     let items = items_of(runs);
     let original_items = items_of(originals.iter().copied());
     let mut lost = items.without_effect().filter(|item| {
-        let never_had_effect =
-            original_items.without_effect().any(|other| (other.line, &other.what) == (item.line, &item.what));
-        !item.precautionary && !never_had_effect
+        original_items.without_effect().all(|other| (other.line, &other.what) != (item.line, &item.what))
     });
     let detail = lost.next().map(|item| format!("`{}` in the step `{}` has no effect", item.what, item.id));
     Judged { outcome: MutantOutcome::Unnoticed, detail: detail.unwrap_or_default() }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use zipnet_facts::variable::COMMITTEE_SECRET;
 use zipnet_reports::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
@@ -75,8 +76,7 @@ fn advice(scenario: &Scenario, step: &Step, kind: StepKind, omission: &Mistake) 
         StepKind::Operation | StepKind::Assertion => later_check(step, omission),
     };
 
-    let is_complete = scenario.strict.as_ref().is_some_and(|strict| strict.complete);
-    let first = if is_complete { "" } else { "Try `complete = true` in `[strict]` first. " };
+    let first = if scenario.is_complete() { "" } else { "Try `complete = true` in `[strict]` first. " };
     format!("{first}{remedy} If no run can show the need, say why in the step's `precaution`.")
 }
 
@@ -101,13 +101,17 @@ fn later_check(step: &Step, omission: &Mistake) -> String {
 }
 
 /// How a scenario can see the consequence of an action.
-const fn assertion_for(action: &Do) -> Option<&'static str> {
+fn assertion_for(action: &Do) -> Option<&'static str> {
     Some(match action {
         Do::Start { .. } | Do::TryStart { .. } => {
             "require the node's part, as with `registry`, `roster` or `readiness`"
         }
-        Do::Stop { .. } => "check what needs the node to be down, or that it has left `registry` or `voters`",
+        Do::Stop { .. } => "check what needs the node to be down, such as a server's absence from `voters`",
         Do::Restart { .. } => "check what only a new process does",
+        Do::SetEnv { env, .. } if env.get(COMMITTEE_SECRET).is_some() => {
+            "check that the group has changed, with `group-id`"
+        }
+        Do::ChangeAddress { .. } => "require rounds; but a node also works where it was",
         Do::SetEnv { .. } => {
             "cause what the old value would have allowed or prevented, such as a dropped peer's return"
         }
@@ -117,7 +121,7 @@ const fn assertion_for(action: &Do) -> Option<&'static str> {
         Do::Upgrade { .. } => {
             "check what the new build changes, as with `group-id`, or stop admitting the old image"
         }
-        Do::Wipe { .. } => "check that nothing is left on the disk with `wiped`, or start the node again",
+        Do::Wipe { .. } => "check that nothing is left on the disk, with `wiped`",
         Do::Retire { .. } | Do::Suspect { .. } => {
             "check that the server has no vote, with `voters` and `roster`"
         }
@@ -129,7 +133,7 @@ const fn assertion_for(action: &Do) -> Option<&'static str> {
         }
         Do::AllowServers { .. } => "require a new server's vote with `voters`, or start a removed server",
         Do::PublishStatement { .. } => {
-            "make the clients depend on the statement, as by stopping the servers or addresses that it replaces"
+            "stop the servers that it replaces. Clients also learn an aggregator's address from any server"
         }
         Do::TransferLeadership { .. } => "stop the former leader, and bound the pause with `rounds-went-on`",
         Do::Admit { .. } => {

@@ -18,7 +18,7 @@ pub(super) fn describe(steps: &[MutatedStep], is_verbose: bool) -> Vec<String> {
         if is_verbose {
             for mutant in &step.mutants {
                 lines.push(consequence(mutant));
-                lines.extend(mutant.reproduce.as_ref().map(|command| verbatim(&format!("    {command}"))));
+                lines.extend(command(mutant));
             }
         } else {
             lines.extend(in_short(step));
@@ -36,7 +36,13 @@ fn in_short(step: &MutatedStep) -> Vec<String> {
     } else {
         Vec::from_iter(step.mutants.iter().filter(|mutant| mutant.required && !is_noticed(mutant)))
     };
-    let mut lines = Vec::from_iter(deciding.iter().copied().map(consequence));
+    let mut lines = Vec::new();
+    for mutant in &deciding {
+        lines.push(consequence(mutant));
+        if step.need == Need::Unverified {
+            lines.extend(command(mutant));
+        }
+    }
 
     let others = step.mutants.iter().filter(|mutant| !deciding.contains(mutant));
     let (passing, invalid): (Vec<_>, Vec<_>) =
@@ -52,6 +58,10 @@ fn in_short(step: &MutatedStep) -> Vec<String> {
 
 fn consequence(mutant: &MutantResult) -> String {
     item(&format!("{}: {}", mutant.mistake, mutant.consequence()))
+}
+
+fn command(mutant: &MutantResult) -> Option<String> {
+    mutant.reproduce.as_ref().map(|command| verbatim(&format!("    {command}")))
 }
 
 fn item(text: &str) -> String {

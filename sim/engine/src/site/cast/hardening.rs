@@ -94,7 +94,7 @@ impl Cast {
             is_recommended: scenario.recommended.is_some(),
             has_client_settings: scenario.recommended.is_some(),
             floors: scenario.deployed_floors(),
-            exact_lists: scenario.exact_lists,
+            exact_lists: scenario.has_exact_lists(),
             ..Hardening::default()
         };
         for (home, deployment) in scenario.deployments.iter().enumerate() {
@@ -120,7 +120,7 @@ impl Cast {
                     Role::Server | Role::Aggregator => founds,
                 };
                 hardening.prepared.extend(is_listed.then_some((node, member.peer)));
-            } else if scenario.exact_lists || member.role == Role::Client && counts_absent {
+            } else if scenario.has_exact_lists() || member.role == Role::Client && counts_absent {
                 // A spare identity would count as an absent client.
                 let is_member = self.starts(node) && !self.reads(node);
                 hardening.prepared.extend(is_member.then_some((node, member.peer)));
