@@ -20,14 +20,15 @@ server_env = { ZIPNET_COMMITTEE_SECRET = "secret:old" }
 "#;
 
 /// Runs a table with one step on each line. Behind a `#` is what the result must say about a step without effect.
-/// Returns the output of the sweep, which must be inconclusive.
+/// Returns the output of the sweep, which must be inconclusive. A name such as `complete-x` sets `complete`.
 fn assert_effects(name: &str, topology: &str, table: &str, tables: &str) -> String {
     let rows = || table.trim().lines().enumerate();
     let steps: String = rows()
         .map(|(number, row)| format!("[[step]]\nid = 's{number}'\nsay = 's'\n{}\n", row.replace(';', "\n")))
         .collect();
     let path = scratch(&format!("effects-{name}")).join("scenario.toml");
-    std::fs::write(&path, format!("{HEAD}{topology}\n{steps}{tables}")).unwrap();
+    let head = HEAD.replace("[strict]", &format!("[strict]\ncomplete = {}", name.starts_with("complete")));
+    std::fs::write(&path, format!("{head}{topology}\n{steps}{tables}")).unwrap();
     let flags = ["--seeds=1..1", "--check-determinism=0", "--format=json"];
     let said = Said::of(simulator().arg("run").arg(path).args(flags));
     let run = json_runs(&said.out).pop().unwrap_or_else(|| panic!("{}", said.all()));
@@ -59,7 +60,7 @@ do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # client
 do.refuse = { node = 'server-1', client = 'client-1' }
 do.refuse = { node = 'server-1', client = 'client-1', withdraw = true }
 do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # warning: client-1 was not refused";
-    assert_effects("withdrawal", "", table, "[strict]\ncomplete = true\n");
+    assert_effects("complete-withdrawal", "", table, "");
 }
 
 #[test]

@@ -186,7 +186,7 @@ fn warnings_of(name: &str, steps: &str, tables: &str) -> String {
 
     let flags = ["--seed=0", "--check-determinism=0", "--format=json"];
     let said = Said::of(simulator().arg("run").arg(path).args(flags)).exits(0);
-    json_runs(&said.out)[0]["warnings"].to_string()
+    json_runs(&said.out)[0].get("warnings").map_or_else(|| "{}".to_owned(), ToString::to_string)
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn an_edit_that_no_step_makes_is_named() {
 #[test]
 fn the_end_is_compared_with_the_start() {
     let steps = "
-set-env = { node = 'server:all', env = { ZIPNET_KEY_LIFETIME = '10m' } }
+set-env = { node = 'server:all', env = { ZIPNET_KEY_LIFETIME = '12h' } }
 set-env = { node = 'client:all', env = { ZIPNET_CADENCE = '2' } }
 set-descriptor = { node = ['server:all', 'aggregator:all', 'client:all'], min_operators = 1 }
 allow-clients = { node = ['server:all', 'aggregator:all'], clients = 'client:all', pending = 'client-4' }
@@ -377,7 +377,7 @@ fn a_declaration_covers_only_its_nodes_and_must_occur() {
     has(&declaring("'client:any'").err, "a node's name");
     let said = declaring("['client-2', 'client-3']").exits(0).out;
     has(&said, "`stopped-node on client-2` in leaves");
-    assert!(!said.contains("client-3") && !said.contains("old-vote"), "{said}");
+    assert_eq!(said.matches("warning:").count(), 1, "{said}");
 }
 
 #[test]

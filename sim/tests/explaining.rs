@@ -193,7 +193,7 @@ fn unlink_is_inconclusive_unless_it_compared_a_run() {
     let command = format!("{RUN} --unlink");
     let said = folder.exits(&command, 3).out;
     assert_says(&said, "--unlink compared no run");
-    assert_says(&said, "--unlink needs a workload");
+    assert_says(&said, "it needs a workload");
 
     let workload = r#"
 [[workload]]

@@ -162,7 +162,7 @@ Summary \[.{6}\] 1 scenario: 1 passed
  {17}smallest anonymity set: \d+ clients?
  {17}\(the clients of one round, among which an author hides; a
  {17}message that has waited can hide among fewer\)
- {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build [0-9a-f]{16}
+ {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build\s+[0-9a-f]{16}
  {17}every expectation held
 5 passed, 0 failed
 $",

@@ -150,7 +150,7 @@ pub(crate) fn assert_says(text: &str, words: &str) {
 /// The first 15 lines of the failure of seed 0.
 pub(crate) fn first_lines(out: &str) -> String {
     let failure = out.lines().skip_while(|line| !line.trim_start().starts_with("--- "));
-    failure.take(15).collect::<Vec<_>>().join("\n")
+    failure.take(18).collect::<Vec<_>>().join("\n")
 }
 
 /// Runs cargo in the workspace and returns its standard output.

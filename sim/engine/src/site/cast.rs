@@ -26,9 +26,6 @@ mod names;
 /// The index of a node among all nodes of the run.
 pub type NodeId = usize;
 
-/// The variables that list peers with their addresses.
-pub(crate) const WITH_ADDRESSES: [&str; 3] = [BOOTSTRAP, RELAYS, RELAY_OF];
-
 /// All nodes.
 #[derive(Debug)]
 pub struct Cast {
@@ -388,7 +385,7 @@ impl Cast {
                 Some(Holds::Secret) => {
                     text.strip_prefix(SECRET_PREFIX).map_or_else(String::new, |label| self.secret(label))
                 }
-                Some(Holds::Peers) if WITH_ADDRESSES.contains(name) => {
+                Some(Holds::Peers) if self.lists_addresses(node, name) => {
                     self.printed(&self.named(text), address)
                 }
                 Some(Holds::Peer | Holds::Peers) => {
@@ -435,6 +432,11 @@ impl Cast {
             }
         }
         env
+    }
+
+    /// Whether a node's list of peers has their addresses. Relays dial their aggregator, which lists only their ids.
+    pub(crate) fn lists_addresses(&self, node: NodeId, variable: &str) -> bool {
+        [BOOTSTRAP, RELAY_OF].contains(&variable) || variable == RELAYS && self.get(node).role == Role::Client
     }
 
     /// The environment of a node's next process, without bootstrap peers and addresses.

@@ -9,7 +9,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{BOOTSTRAP, Holds};
 use zipnet_facts::{VARIABLES, Variable};
 
-use crate::site::cast::{Cast, Hint, NodeId, WITH_ADDRESSES};
+use crate::site::cast::{Cast, Hint, NodeId};
 
 #[derive(Debug, Default)]
 pub(crate) struct PeerLists {
@@ -96,7 +96,9 @@ impl PeerLists {
         let named = listed(cast, owner, variable);
         let is_repeated = self.nodes[owner].lists.get(variable).is_some_and(|entries| {
             entries.iter().map(|entry| &entry.named).eq(&named)
-                && entries.iter().all(|entry| self.change_of(variable, entry).is_none())
+                && entries
+                    .iter()
+                    .all(|entry| self.change_of(entry, cast.lists_addresses(owner, variable)).is_none())
         });
         let entries = self.entries(&named, |node| is_up(node) && !is_repeated);
         self.nodes[owner].lists.insert(variable, entries);
@@ -180,7 +182,7 @@ impl PeerLists {
             let in_service =
                 entries.iter().filter(|entry| entry.named != owner && !cast.is_kept_down(entry.named));
             Vec::from_iter(in_service.filter_map(|entry| {
-                let change = self.change_of(variable, entry)?;
+                let change = self.change_of(entry, cast.lists_addresses(owner, variable))?;
                 Some(OutdatedEntry { variable, named: entry.named, change, owner })
             }))
         };
@@ -195,21 +197,19 @@ impl PeerLists {
         // One bootstrap peer is enough to find the others.
         if let Some(entries) = state.given_bootstrap.as_ref().or_else(|| state.lists.get(BOOTSTRAP)) {
             let mut others = entries.iter().filter(|entry| entry.named != owner);
-            if others.all(|entry| self.change_of(BOOTSTRAP, entry).is_some()) {
+            if others.all(|entry| self.change_of(entry, true).is_some()) {
                 found.extend(outdated(BOOTSTRAP, entries));
             }
         }
         found
     }
 
-    fn change_of(&self, variable: &str, entry: &Entry) -> Option<PeerChange> {
+    fn change_of(&self, entry: &Entry, has_address: bool) -> Option<PeerChange> {
         let current = self.nodes[entry.named].endpoint?;
         match entry.value {
             Written::Never => Some(PeerChange::Joined),
             Written::Known(written) if written.peer != current.peer => Some(PeerChange::NewIdentity),
-            Written::Known(written)
-                if written.moves != current.moves && WITH_ADDRESSES.contains(&variable) =>
-            {
+            Written::Known(written) if written.moves != current.moves && has_address => {
                 Some(PeerChange::NewAddress)
             }
             Written::Known(_) | Written::OfNextStart => None,

@@ -87,7 +87,7 @@ pub(crate) fn replay(flags: &ReplayFlags) -> Result<Exit, Exit> {
         None => (Exit::Inconclusive, format!("not verified: the trace is incomplete; compared {covered}")),
         Some(_) => (
             Exit::Held,
-            format!("the same run: {} events, chain {}\ncompared {covered}", result.events, result.chain),
+            format!("the same run: {} events\nchain {}\ncompared {covered}", result.events, result.chain),
         ),
     };
     to_stdout(&format!("\n{last}"));
