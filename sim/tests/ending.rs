@@ -193,8 +193,7 @@ fn warnings_of(name: &str, steps: &str, tables: &str) -> String {
 fn an_edit_that_no_step_makes_is_named() {
     let renew = "stop = { node = 'aggregator-1' }\nstart = { node = 'aggregator-1', identity = 'fresh' }";
     let list = "set-env = { node = 'server:all', env = { ZIPNET_AGGREGATOR = 'aggregator-1,aggregator-2' } }";
-    let move_first =
-        "stop = { node = 'server-1' }\nchange-address = { node = 'server-1' }\nstart = { node = 'server-1' }";
+    let move_first = "wait = { for = '20s' }\nstop = { node = 'server-1' }\nchange-address = { node = 'server-1' }\nstart = { node = 'server-1' }";
     let bootstrap = "set-env = { node = ['server:all', 'aggregator:all', 'client:all'], env = { ZIPNET_BOOTSTRAP = 'server-1' } }";
     let admit = "allow-clients = { node = ['server:all', 'aggregator:all'], clients = 'client:all' }";
     let join = "start = { node = 'client-4' }";
@@ -207,7 +206,7 @@ fn an_edit_that_no_step_makes_is_named() {
         ),
         (
             "address",
-            "",
+            "[strict]\ncauses = ['not-approved']",
             [move_first, bootstrap, join],
             "ZIPNET_BOOTSTRAP on server-2, server-3, aggregator-1 and",
         ),
@@ -251,7 +250,7 @@ stop = { node = 'aggregator-2' }";
         &warnings,
         &[
             "ZIPNET_CADENCE on client-1, client-2, client-3 was unset at the start, and is 2",
-            "min_operators on server-1, server-2, server-3 and 5 more was 2 at the start, and is 1",
+            "min_operators on server-1, server-2, server-3 and 4 more was 2 at the start, and is 1",
             "clients-pending",
             "nor taken off the lists: aggregator-2",
         ],

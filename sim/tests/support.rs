@@ -147,7 +147,7 @@ pub(crate) fn assert_says(text: &str, words: &str) {
     assert!(unwrapped.contains(words), "`{words}` is not in:\n{text}");
 }
 
-/// The first 15 lines of the failure of seed 0.
+/// The first 18 lines of the failure of seed 0.
 pub(crate) fn first_lines(out: &str) -> String {
     let failure = out.lines().skip_while(|line| !line.trim_start().starts_with("--- "));
     failure.take(18).collect::<Vec<_>>().join("\n")

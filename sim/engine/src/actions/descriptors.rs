@@ -125,8 +125,8 @@ pub(super) async fn allow_servers<S: Site>(
     for node in select::nodes(run, nodes, Purpose::Configure).await? {
         let before = run.cluster.cast().allow_list(node, Role::Server).unwrap_or_default();
         let mut admitted = leftovers::preset_newcomers(run.cluster.cast(), &run.machines, node, Role::Server);
-        let roster = run.cluster.observed().rounds().roster(run.cluster.cast().get(node).home);
-        admitted.retain(|server| roster.contains(&run.cluster.cast().peer(*server)));
+        admitted
+            .retain(|server| run.cluster.node(node).has_ever_seen_voter(run.cluster.cast().peer(*server)));
         run.machines.write_server_list(node, admitted);
 
         let list = run.cluster.cast_mut().allow_servers(node, &servers);

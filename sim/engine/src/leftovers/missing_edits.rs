@@ -62,8 +62,13 @@ fn outdated_variables(survey: &Survey<'_>) -> Vec<Note> {
 fn missing_admissions(survey: &Survey<'_>, role: Role, variable: &str, verb: &str) -> Vec<Note> {
     let cast = survey.cast;
     let mut admissions = Vec::new();
-    for &owner in &survey.in_service {
+    for owner in 0..cast.len() {
         let mut newcomers = preset_newcomers(cast, survey.machines, owner, role);
+        if !survey.in_service.contains(&owner) {
+            // A server that has left needed only those with which it shared the committee.
+            newcomers
+                .retain(|newcomer| survey.observed.node(owner).has_ever_seen_voter(cast.peer(*newcomer)));
+        }
         if role == Role::Server {
             newcomers.extend(&survey.machines.of(owner).servers_before_list);
         }

@@ -1,7 +1,7 @@
 //! What one node has reported about itself.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::machine::{Outcome, RequestId};
@@ -34,6 +34,8 @@ pub(crate) struct ObservedNode {
     leadership: Option<Leadership>,
     /// The last membership that was applied.
     members: Option<Members>,
+    /// The voters of all its memberships, also before a restart.
+    voters_seen: BTreeSet<PeerId>,
     /// By operator: the servers in the last statement that the node has accepted and stored.
     statements: LiteMap<PeerId, Vec<PeerId>>,
     log: NodeLog,
@@ -84,6 +86,7 @@ impl ObservedNode {
             store: None,
             leadership: None,
             members: None,
+            voters_seen: BTreeSet::new(),
             statements: LiteMap::new(),
             log: NodeLog::default(),
             outcomes: BTreeMap::new(),
@@ -118,6 +121,10 @@ impl ObservedNode {
 
     pub(crate) const fn store(&self) -> Option<StoreId> {
         self.store
+    }
+
+    pub(crate) fn has_ever_seen_voter(&self, server: PeerId) -> bool {
+        self.voters_seen.contains(&server)
     }
 
     pub(crate) const fn members(&self) -> Option<&Members> {
@@ -245,6 +252,7 @@ impl ObservedNode {
                 self.leadership = Some(Leadership { term: *term, leader: *leader, is_local: *local });
             }
             Fact::MembersChanged { voters, stores, joint, .. } => {
+                self.voters_seen.extend(voters);
                 let voters = voters.iter().copied().zip(stores.iter().copied()).collect();
                 self.members = Some(Members { voters, is_joint: *joint });
             }

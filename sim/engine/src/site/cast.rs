@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{BOOTSTRAP, Holds, INSTANCE, Policy, RELAY_OF, RELAYS, Reload, Scope};
+use zipnet_facts::variable::{
+    BOOTSTRAP, HISTORY_DAYS, Holds, INSTANCE, Policy, RELAY_OF, RELAYS, Reload, Scope,
+};
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::SECRET_PREFIX;
@@ -413,9 +415,16 @@ impl Cast {
             env.entry("ZIPNET_FIRST_VOTERS".to_owned()).or_insert_with(|| voters.to_string());
             self.list_servers(node, &mut env);
         }
+        let is_recommended_relay = self.is_recommended() && self.is_relay(node) && !unset(&env, RELAY_OF);
+        if is_recommended_relay {
+            env.remove(HISTORY_DAYS);
+        }
+        if self.is_recommended() && self.reads(node) {
+            env.retain(|name, _| !Policy::of(name).is_for_publishing);
+        }
         match hint {
             // The descriptor has the addresses.
-            Hint::Default if self.is_hardened() && member.role == Role::Client => {}
+            Hint::Default if self.is_hardened() && member.role == Role::Client || is_recommended_relay => {}
             Hint::Default if unset(&env, "ZIPNET_BOOTSTRAP") => {
                 let first = self.default_bootstrap(node);
                 // The first server has no bootstrap peers, so the variable is not set for it.

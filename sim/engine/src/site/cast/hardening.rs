@@ -156,7 +156,7 @@ impl Cast {
         self.hardening.is_some()
     }
 
-    fn is_recommended(&self) -> bool {
+    pub(super) fn is_recommended(&self) -> bool {
         self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
     }
 
