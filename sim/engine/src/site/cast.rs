@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    BOOTSTRAP, HISTORY_DAYS, Holds, INSTANCE, Policy, RELAY_OF, RELAYS, Reload, Scope,
+    BOOTSTRAP, HISTORY_DAYS, Holds, INSTANCE, KEY_LIFETIME, MIN_PARTICIPANTS, Policy, RELAY_OF, RELAYS,
+    Reload, Scope,
 };
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
@@ -419,8 +420,10 @@ impl Cast {
         if is_recommended_relay {
             env.remove(HISTORY_DAYS);
         }
-        if self.is_recommended() && self.reads(node) {
-            env.retain(|name, _| !Policy::of(name).is_for_publishing);
+        if self.is_recommended() && self.is_archive(node) {
+            // It has only its descriptor.
+            env.remove(KEY_LIFETIME);
+            env.remove(MIN_PARTICIPANTS);
         }
         match hint {
             // The descriptor has the addresses.
