@@ -15,7 +15,10 @@ const METRICS: &str = concat!(
     include_str!("../../core/node/src/metrics/client.txt")
 );
 const ARCHIVE_SOURCE: &str = include_str!("../process/src/observation/archive.rs");
-const RULES: &str = include_str!("../deploy/prometheus/zipnet.rules.yml");
+const RULES: &str = concat!(
+    include_str!("../deploy/prometheus/zipnet.rules.yml"),
+    include_str!("../deploy/prometheus/agreed-hour.rules.yml")
+);
 const RULES_TEST: &str = include_str!("../deploy/prometheus/zipnet.rules.test.yml");
 const DASHBOARD: &str = include_str!("../deploy/grafana/zipnet.json");
 
@@ -100,7 +103,9 @@ fn rules_ask_for_labels_and_reasons_that_exist() {
         let reasons = reasons.trim_start_matches(['~', '"']).split('"').next().unwrap_or_default();
         for reason in reasons.split('|') {
             let refusals = Refusal::ALL.iter().map(|refusal| refusal.name());
-            let mut known = refusals.chain(Abandonment::ALL.iter().map(|abandonment| abandonment.name()));
+            let abandonments = Abandonment::ALL.iter().map(|abandonment| abandonment.name());
+            // The last is a reason for a missing envelope.
+            let mut known = refusals.chain(abandonments).chain(["absent"]);
             assert!(known.any(|known| known == reason), "{reason}");
         }
     }

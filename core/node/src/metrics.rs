@@ -39,6 +39,8 @@ const PARTIALS: &str = "zipnet_partials_submitted_total";
 const CLIENTS: &str = "zipnet_client_registry_size";
 const CLIENTS_REFUSED: &str = "zipnet_clients_refused_total";
 const SERVERS: &str = "zipnet_server_registry_size";
+const SERVER_LISTED: &str = "zipnet_server_listed";
+const VOTER_UNLISTED: &str = "zipnet_voter_unlisted_total";
 const PARTICIPANTS: &str = "zipnet_round_participants";
 const MIN_PARTICIPANTS: &str = "zipnet_min_participants";
 const ROSTER: &str = "zipnet_roster_servers";
@@ -130,7 +132,9 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (OPENED, Kind::Counter, "Rounds opened."),
     (SATURATED, Kind::Counter, "Rounds that were too full to deliver much, through overload or noise."),
     (SPOILED, Kind::Counter, "Rounds with noise that no load of honest clients explains."),
+    (SERVER_LISTED, Kind::Gauge, "Always 1, for each server on this server's allow-list."),
     (SERVERS, Kind::Gauge, "Registered servers that have not departed."),
+    (VOTER_UNLISTED, Kind::Counter, "Gossip cycles in which this voter was not on this server's allow-list."),
 ];
 
 /// Upper bounds of the histogram in milliseconds, from a LAN's round to the default deadline and beyond.
@@ -282,7 +286,12 @@ impl Metrics {
                     self.values.insert((EVIDENCE_ENDING, vec![("reason", (*reason).to_owned())]), *nodes);
                 }
             }
-            Event::Rejected { kind, reason, .. } => self.reject(kind, reason),
+            Event::Rejected { kind, reason, peer } => {
+                self.reject(kind, reason);
+                if *kind == "voter" {
+                    self.add(VOTER_UNLISTED, whole_id(peer));
+                }
+            }
             Event::Spawning { .. }
             | Event::Up { .. }
             | Event::Booting { .. }
@@ -306,6 +315,17 @@ impl Metrics {
             | Event::Warned(_)
             | Event::FileFailed(_)
             | Event::Fatal(_) => {}
+        }
+    }
+
+    /// Shows a server's allow-list of servers, in place of any earlier one.
+    ///
+    /// Alerts take a server that vanishes from here for one that the operator has removed. So pass only the operator's own
+    /// list, and nothing that a peer has said.
+    pub fn list_servers(&mut self, servers: &BTreeSet<PeerId>) {
+        self.values.retain(|(metric, _), _| *metric != SERVER_LISTED);
+        for server in servers {
+            self.values.insert((SERVER_LISTED, whole_id(server)), 1);
         }
     }
 
@@ -595,6 +615,11 @@ impl Durations {
 
 const INFALLIBLE: &str = "writing to a string does not fail";
 
+/// The label for a server that alerts must recognize. An intruder could search for a key with the same short id.
+fn whole_id(server: &PeerId) -> Labels {
+    vec![("peer_id", server.to_string())]
+}
+
 /// Milliseconds as seconds: `1500` is `1.5`.
 fn seconds(ms: u64) -> String {
     let text = format!("{}.{:03}", ms / 1000, ms % 1000);
@@ -764,7 +789,11 @@ mod tests {
             Event::Damaged(Damage::Spoiled),
             Event::FloorChanged(2),
             Event::Consensus(consensus::Event::Applied { index: 16, term: 1, digest: Digest([0; 32]) }),
+            Event::Rejected { kind: "voter", reason: Refusal::NotListed.name(), peer: peer(3) },
         ];
+        // The operator has removed the third server.
+        metrics.list_servers(&(1..=3).map(peer).collect());
+        metrics.list_servers(&(1..=2).map(peer).collect());
         for (second, event) in events.iter().enumerate() {
             let now = Time(u64::try_from(second).expect("few") * SECOND);
             metrics.observe(now, event);
@@ -850,7 +879,7 @@ mod tests {
         for (name, labels, value) in table {
             assert_eq!(metrics.value(name, labels), *value, "{name} {labels:?}");
         }
-        assert_eq!(metrics.total(REJECTED), 4);
+        assert_eq!(metrics.total(REJECTED), 5);
         assert_eq!(metrics.stalled(Time(20 * SECOND)), Duration::from_secs(10));
     }
 

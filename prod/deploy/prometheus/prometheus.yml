@@ -1,6 +1,8 @@
 # An example: what Prometheus needs for zipnet. The rules name the job.
 rule_files:
   - zipnet.rules.yml
+  # If your members are online only at an agreed hour, put your instance's name into this file, and load it too.
+  # - agreed-hour.rules.yml
 
 scrape_configs:
   - job_name: zipnet

@@ -2,6 +2,7 @@
 #
 # Each test asks for all alerts that fire, so an alert that fires beside the expected one is a failure as well.
 rule_files:
+  - agreed-hour.rules.yml
   - zipnet.rules.yml
 evaluation_interval: 15s
 
@@ -48,6 +49,7 @@ tests:
       - expr: count by (__name__) ({__name__=~"zipnet:.*"})
         eval_time: 60m
         exp_samples:
+          - {labels: 'zipnet:absence_expected', value: 1}
           - {labels: 'zipnet:committed_index_lag', value: 3}
           - {labels: 'zipnet:hello_rejected:increase10m', value: 1}
           - {labels: 'zipnet:round_duration_seconds:p99', value: 1}
@@ -453,3 +455,194 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 25m
         exp_samples: [{labels: '{alertname="ZipnetArchiveGap"}', value: 1}]
+
+  - name: with an agreed hour, absent members are a warning, also as their registrations expire
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="b:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-envelopes"}', values: '_ 1x19 0x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-clients"}', values: '_x21 1x20'}
+      - {series: 'zipnet_round_envelopes_missing{instance_name="example.group",instance="a:9100",reason="absent"}', values: '_ 2x40'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="b:9100",cause="too-few-envelopes"}', values: '_ 1x19 0x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="b:9100",cause="too-few-clients"}', values: '_x21 1x20'}
+      - {series: 'zipnet_round_envelopes_missing{instance_name="example.group",instance="b:9100",reason="absent"}', values: '_ 2x40'}
+      # The last count of a round stays after the clients have left.
+      - {series: 'zipnet_round_envelopes_missing{instance_name="example.group",instance="a:9100",reason="roster-too-small"}', values: '_x21 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 1m30s, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 5m30s, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+
+  - name: without an agreed hour, absent members page an operator
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="acme",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="acme",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="acme",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="acme",instance="a:9100",cause="too-few-clients"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, any other cause pages an operator, even one that comes and goes
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="b:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-clients"}', values: '1x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="b:9100",cause="too-few-clients"}', values: '1x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="b:9100",cause="aggregator-away"}', values: '0x19 1x19 0x19 1 0x18 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 1 0 0 0x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 14m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      # A cause that is seen once pages no operator.
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 16m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 23m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, members that decline rounds are not absent
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-envelopes"}', values: '1x40'}
+      - {series: 'zipnet_round_envelopes_missing{instance_name="example.group",instance="a:9100",reason="absent"}', values: '1x40'}
+      - {series: 'zipnet_round_envelopes_missing{instance_name="example.group",instance="a:9100",reason="roster-too-small"}', values: '0x19 4x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, a missing server pages an operator
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x19 2x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-clients"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}, {labels: '{alertname="ZipnetRosterServerNotLive",severity="warning"}', value: 1}]}
+
+  - name: with an agreed hour, a server that names no cause pages an operator
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="b:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="b:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-clients"}', values: '1x40'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="b:9100",cause="too-few-clients"}', values: '1x19 stale'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, missing envelopes that are not counted as absent page an operator
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-envelopes"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, an aggregator does not speak for a server
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_round_stalled_seconds{instance_name="example.group",instance="a:9100"}', values: '3+15x200'}
+      - {series: 'zipnet_roster_servers{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_roster_servers_live{instance_name="example.group",instance="a:9100"}', values: '3x200'}
+      - {series: 'zipnet_build_info{instance_name="example.group",instance="g:9100",role="aggregator"}', values: '1x40'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="g:9100",cause="too-few-clients"}', values: '1x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 5m, exp_samples: [{labels: '{alertname="ZipnetRoundsStalled",severity="critical"}', value: 1}]}
+
+  - name: with an agreed hour, the operator of only an aggregator is paged for other causes
+    interval: 15s
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_build_info{instance_name="example.group",instance="a:9100",role="aggregator"}', values: '1x40'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="too-few-clients"}', values: '1x19 0x20'}
+      - {series: 'zipnet_round_stall_cause{instance_name="example.group",instance="a:9100",cause="no-server"}', values: '_x20 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 4m, exp_samples: [{labels: '{alertname="ZipnetMembersAbsent",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 7m, exp_samples: [{labels: '{alertname="ZipnetNoRoundsSeen",severity="critical"}', value: 1}]}
+
+  - name: an operator removes a server, restarts its own, and retires the other in time
+    interval: 1m
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_server_listed{instance_name="acme",instance="a:9100",peer_id="03"}', values: '1x9 stale'}
+      - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x10 1 2 stale 1+1x5 6x50'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="03"}', values: '_x10 1 2 stale 1+1x5 6x50'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 11m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 25m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 45m, exp_samples: []}
+
+  - name: a removed server that keeps its vote is a warning, and critical after a day
+    interval: 2m
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x800'}
+      - {series: 'zipnet_server_listed{instance_name="acme",instance="a:9100",peer_id="03"}', values: '1x4 stale'}
+      - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x5 1+1x800'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="03"}', values: '_x5 1+1x800'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 45m, exp_samples: [{labels: '{alertname="ZipnetRemovedServerVotes",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 24h, exp_samples: [{labels: '{alertname="ZipnetRemovedServerVotes",severity="warning"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 24h15m, exp_samples: [{labels: '{alertname="ZipnetUnlistedVoter",severity="critical"}', value: 1}]}
+
+  - name: a removed server does not hide a voter that was never listed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_server_listed{instance_name="acme",instance="a:9100",peer_id="03"}', values: '1x9 stale'}
+      - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x10 1+1x9 12+2x20'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="03"}', values: '_x10 1+1x30'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="04"}', values: '_x20 1+1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 21m, exp_samples: [{labels: '{alertname="ZipnetUnlistedVoter",severity="critical"}', value: 1}]}
+
+  - name: the list of another server excuses no voter
+    interval: 1m
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_server_listed{instance_name="acme",instance="b:9100",peer_id="03"}', values: '1x9 stale'}
+      - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x10 1+1x30'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="03"}', values: '_x10 1+1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 12m, exp_samples: [{labels: '{alertname="ZipnetUnlistedVoter",severity="critical"}', value: 1}]}
+
+  - name: an operator who adds a voter to its list ends the alert
+    interval: 1m
+    input_series:
+      - {series: 'up{job="zipnet",instance="a:9100"}', values: '1x200'}
+      - {series: 'zipnet_server_listed{instance_name="acme",instance="a:9100",peer_id="04"}', values: '_x20 1x40'}
+      - {series: 'zipnet_rejected_total{instance_name="acme",instance="a:9100",kind="voter",reason="not-listed"}', values: '_x10 1+1x9 10x40'}
+      - {series: 'zipnet_voter_unlisted_total{instance_name="acme",instance="a:9100",peer_id="04"}', values: '_x10 1+1x9 10x40'}
+    promql_expr_test:
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: [{labels: '{alertname="ZipnetUnlistedVoter",severity="critical"}', value: 1}]}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 21m, exp_samples: []}
+      - {expr: 'count by (alertname, severity) (ALERTS{alertstate="firing"})', eval_time: 55m, exp_samples: []}

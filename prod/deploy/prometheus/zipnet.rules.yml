@@ -50,9 +50,58 @@ groups:
           )
           or max by (instance_name) (zipnet_round_stalled_seconds)
 
+      # The nodes that name absent members as the cause of a stall, and nothing else. Clients that decline a round are not
+      # absent. Another cause counts for 45 s, so that one which comes and goes still pages an operator.
+      - record: zipnet:node_awaits_members
+        expr: |
+          max by (instance_name, instance) (
+            zipnet_round_stall_cause{cause="too-few-clients"} > 0
+            or (
+              zipnet_round_stall_cause{cause="too-few-envelopes"} > 0
+              and on (instance_name, instance) zipnet_round_envelopes_missing{reason="absent"} > 0
+              unless on (instance_name, instance) zipnet_round_envelopes_missing{reason!="absent"} > 0
+            )
+          )
+          unless on (instance_name, instance)
+          zipnet_round_stall_cause{cause!~"too-few-clients|too-few-envelopes"} > 0
+          unless on (instance_name, instance)
+          max_over_time(zipnet_round_stall_cause{cause!~"too-few-clients|too-few-envelopes"}[45s]) > 0
+
+      # The instances that expect absence (see agreed-hour.rules.yml), and lack nothing but members. Every scraped server
+      # must say so, and must reach the whole roster. If no server is scraped, an aggregator must say so.
+      - record: zipnet:stall_expected
+        expr: |
+          (
+            count by (instance_name) (
+              zipnet:node_awaits_members
+              and on (instance_name, instance) zipnet_round_stalled_seconds
+              and on (instance_name, instance) zipnet_roster_servers_live == zipnet_roster_servers
+            )
+            == count by (instance_name) (zipnet_round_stalled_seconds)
+            or (
+              count by (instance_name) (
+                zipnet:node_awaits_members and on (instance_name, instance) zipnet_build_info{role="aggregator"}
+              )
+              unless on (instance_name) zipnet_round_stalled_seconds
+            )
+          )
+          and on (instance_name) zipnet:absence_expected
+
+      - alert: ZipnetMembersAbsent
+        expr: zipnet:stall_expected
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance_name }}: rounds wait, because too few members are online"
+          action: None outside the agreed hour. During it, the aggregator's `zipnet status` names the absent clients.
+          runbook: docs/procedures/diagnose-stalled-rounds.md
+
       # For a minute: a server that is restarted on purpose may pause rounds for that long (docs/procedures/restart-a-server.md).
       - alert: ZipnetRoundsStalled
-        expr: zipnet:round_stalled_seconds > scalar(zipnet:round_patience_seconds)
+        expr: |
+          zipnet:round_stalled_seconds > scalar(zipnet:round_patience_seconds)
+          unless on (instance_name) zipnet:stall_expected
         for: 1m
         labels:
           severity: critical
@@ -88,6 +137,7 @@ groups:
           zipnet:nodes_stalled
           >= on (instance_name) count by (instance_name) (zipnet_build_info{role!="server"})
           unless on (instance_name) zipnet_round_stalled_seconds
+          unless on (instance_name) zipnet:stall_expected
         for: 1m
         labels:
           severity: critical
@@ -291,8 +341,22 @@ groups:
           runbook: docs/procedures/start-an-instance.md
 
       # Servers with an allow-list count this in every gossip cycle while it lasts.
+      - record: zipnet:voter_unlisted
+        expr: increase(zipnet_voter_unlisted_total[10m]) > 0
+
+      # Those among them that the same server has listed within a day. Only its operator changes that list. Prometheus
+      # remembers it, so the server may restart.
+      - record: zipnet:voter_unlisted:once_listed
+        expr: zipnet:voter_unlisted and on (instance_name, instance, peer_id) max_over_time(zipnet_server_listed[1d])
+
+      # It is silent only if the server names its unlisted voters, and has listed each of them.
       - alert: ZipnetUnlistedVoter
-        expr: increase(zipnet_rejected_total{kind="voter",reason="not-listed"}[10m]) > 0
+        expr: |
+          increase(zipnet_rejected_total{kind="voter",reason="not-listed"}[10m]) > 0
+          unless on (instance_name, instance) (
+            count by (instance_name, instance) (zipnet:voter_unlisted:once_listed)
+            == count by (instance_name, instance) (zipnet:voter_unlisted)
+          )
         labels:
           severity: critical
         annotations:
@@ -301,6 +365,17 @@ groups:
             The warning of that server names it. If you know it, agree on the lists. If not, somebody has the committee secret:
             retire that server and rotate the secret.
           runbook: docs/procedures/rotate-the-committee-secret.md
+
+      # The count lasts for ten minutes after the vote has ended, so the procedure has twenty.
+      - alert: ZipnetRemovedServerVotes
+        expr: zipnet:voter_unlisted:once_listed unless on (instance_name, instance, peer_id) zipnet_server_listed
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance_name }}: {{ $labels.peer_id }} still has a vote, although {{ $labels.instance }} no longer lists it"
+          action: Retire that server, or list it again. A day after its removal, ZipnetUnlistedVoter fires.
+          runbook: docs/procedures/retire-a-dead-server.md
 
       - alert: ZipnetAggregatorNotNamed
         expr: zipnet_round_stall_cause{cause="aggregator-not-named"} == 1

@@ -7,8 +7,9 @@ use std::time::Duration;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
 use zipnet_node::config::{ClientList, parse_allowed_servers, parse_client_list, parse_peer_addresses};
-use zipnet_node::node::Handle;
 use zipnet_transport::settings;
+
+use crate::observation::Observed;
 
 /// How often the file is read.
 const POLL: Duration = Duration::from_secs(1);
@@ -68,7 +69,7 @@ impl Source {
 }
 
 /// Gives the node each new valid list, for as long as the process runs. `peers` is the list that it started with.
-pub(crate) async fn watch(source: Source, mut peers: List, handle: Handle, warn: impl Fn(String)) {
+pub(crate) async fn watch(source: Source, mut peers: List, node: Observed, warn: impl Fn(String)) {
     let name = source.name();
     let warn_if_empty = |peers: &List| {
         if *peers == List::Clients(ClientList::default()) {
@@ -88,8 +89,8 @@ pub(crate) async fn watch(source: Source, mut peers: List, handle: Handle, warn:
                 warn_if_empty(&new);
                 peers = new;
                 match peers.clone() {
-                    List::Clients(list) => handle.list_clients(list),
-                    List::Servers(servers) => handle.allow_servers(servers),
+                    List::Clients(list) => node.handle.list_clients(list),
+                    List::Servers(servers) => node.allow_servers(servers),
                 }
             }
             Err(why) => warn(format!("failed to reload {name}: {why}; the previous list remains in effect")),

@@ -1,6 +1,6 @@
 //! Serves metrics, readiness and status over HTTP, both at the address of `ZIPNET_METRICS` and on the admin socket.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -17,6 +17,7 @@ use hyper_util::service::TowerToHyperService;
 use nix::errno::Errno;
 use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_node::config::parse_peer;
 use zipnet_node::event::Event;
@@ -74,6 +75,12 @@ impl Observed {
     /// Updates the metrics with an event.
     pub fn observe(&self, event: &Event) {
         self.metrics.lock().unwrap_or_else(PoisonError::into_inner).observe((self.now)(), event);
+    }
+
+    /// Gives a server its operator's changed allow-list of servers, and shows that in the metrics.
+    pub(crate) fn allow_servers(&self, servers: BTreeSet<PeerId>) {
+        self.metrics.lock().unwrap_or_else(PoisonError::into_inner).list_servers(&servers);
+        self.handle.allow_servers(servers);
     }
 
     /// The node's view and status, or `None` if it has stopped.

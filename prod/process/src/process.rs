@@ -322,12 +322,12 @@ async fn serve(
         ),
         Role::Aggregator | Role::Client => None,
     };
-    start_endpoints(&config, &folder, &link, observed, refusals.clone(), started, journal).await?;
+    start_endpoints(&config, &folder, &link, observed.clone(), refusals.clone(), started, journal).await?;
     let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
     if let Some(refusals) = refusals {
         drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
     }
-    watch_allow_lists(&config, server_list, &handle, journal);
+    watch_allow_lists(&config, server_list, &observed, journal);
     if let Some((criteria, fact)) = criteria {
         journal.tell(fact);
         let lines = journal.clone();
@@ -382,7 +382,12 @@ fn start_metrics(config: &Config, me: PeerId, handle: &Handle) -> Observed {
     let now = move || {
         zipnet_core::types::time::Time(u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX))
     };
-    let metrics = Metrics::new(now(), config.instance.name(), me, &about, floor);
+    let mut metrics = Metrics::new(now(), config.instance.name(), me, &about, floor);
+    if let Part::Server(part) = &config.part
+        && let Some(servers) = &part.allowed
+    {
+        metrics.list_servers(servers);
+    }
     Observed::new(handle.clone(), metrics, now)
 }
 
@@ -450,7 +455,7 @@ async fn start_endpoints(
 }
 
 /// Reloads each allow-list that came from a file when that file changes.
-fn watch_allow_lists(config: &Config, server_list: Option<Source>, handle: &Handle, journal: &Journal) {
+fn watch_allow_lists(config: &Config, server_list: Option<Source>, node: &Observed, journal: &Journal) {
     let client_list = config.allowed_clients_file.as_ref().map(|path| Source::Clients(path.into()));
     let servers =
         if let Part::Server(part) = &config.part { part.allowed.clone().map(List::Servers) } else { None };
@@ -458,7 +463,7 @@ fn watch_allow_lists(config: &Config, server_list: Option<Source>, handle: &Hand
         client_list.zip(config.client_list().map(List::Clients)).into_iter().chain(server_list.zip(servers))
     {
         let warn = warn_in(journal.clone());
-        drop(tokio::spawn(allow_list::watch(source, peers, handle.clone(), warn)));
+        drop(tokio::spawn(allow_list::watch(source, peers, node.clone(), warn)));
     }
 }
 

@@ -597,6 +597,8 @@ fn an_unlisted_server_is_refused_but_an_unlisted_voter_stays_linked() {
     forgetful.start();
     forgetful.process().wait_text("has a vote but is not in ZIPNET_ALLOWED_SERVERS");
     wait_counted(forgetful, "voter", "not-listed", 2);
+    let label = format!("peer_id=\"{}\"", identity("server-3").peer());
+    assert!(forgetful.metric("zipnet_voter_unlisted_total", &label) >= 2);
     instance.wait_rounds(2);
     let notes = || instance.servers[1].data("/status")["notes"].to_string();
     until_fits("a note about the voter", notes, |notes| notes.contains("is not in ZIPNET_ALLOWED_SERVERS"));

@@ -1,4 +1,4 @@
-//! Admitting clients with `ZIPNET_ALLOWED_CLIENTS`.
+//! Reloading `ZIPNET_ALLOWED_CLIENTS` and `ZIPNET_ALLOWED_SERVERS`.
 
 use std::fs;
 
@@ -56,4 +56,23 @@ fn a_reload_admits_and_removes_a_client_and_a_bad_file_keeps_the_list() {
     until("the removed client learns why", is_turned_away);
     until("it is expired", || (server.data("/status")["clients"] == 2).then_some(()));
     instance.wait_rounds(2);
+}
+
+#[test]
+fn the_metrics_follow_the_operators_list_of_servers() {
+    let mut instance = Instance::new(0, |_| {});
+    let file = instance.folder().join("allowed-servers");
+    let id = |server: &Node| run("server", &["keys", "id"], &server.variables).stdout.trim().to_owned();
+    let ids: Vec<_> = instance.servers.iter().map(id).collect();
+    fs::write(&file, ids.join("\n")).unwrap();
+
+    let server = &mut instance.servers[0];
+    server.set("ZIPNET_ALLOWED_SERVERS", file.display().to_string());
+    server.start();
+    let is_listed = |id: &str| server.metric("zipnet_server_listed", &format!("peer_id=\"{id}\"")) == 1;
+    assert!(ids.iter().all(|id| is_listed(id)));
+
+    fs::write(&file, ids[..2].join("\n")).unwrap();
+    until("the removed server is no longer shown", || (!is_listed(&ids[2])).then_some(()));
+    assert!(is_listed(&ids[1]));
 }

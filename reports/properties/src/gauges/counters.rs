@@ -122,7 +122,12 @@ impl Counters {
                     matches!(fact, Fact::Linked { .. }).into(),
                 );
             }
-            Fact::Rejected { kind, reason, .. } => self.reject(kind, reason),
+            Fact::Rejected { kind, reason, from } => {
+                self.reject(kind, reason);
+                if &**kind == "voter" {
+                    self.count("zipnet_voter_unlisted_total", label("peer_id", &from.to_string()));
+                }
+            }
             Fact::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
             Fact::PeerRefused { reason, .. } => self.reject("hello", reason.name()),
             Fact::HeaderDeclined { reason, .. } => self.reject("header", reason.name()),

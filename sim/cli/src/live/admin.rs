@@ -152,7 +152,7 @@ mod tests {
     fn a_metric_is_summed_over_its_labels() {
         let page = include_str!("../../../../core/node/src/metrics/server.txt");
         for (name, value) in [
-            ("zipnet_rejected_total", 4_000),
+            ("zipnet_rejected_total", 5_000),
             ("zipnet_client_registry_size", 4_000),
             ("zipnet_round_stalled_seconds", 10_500),
             ("mosaik_groups_leader_is_local", 1_000),
