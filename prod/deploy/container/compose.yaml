@@ -23,7 +23,9 @@ x-node: &node
     ZIPNET_METRICS: 0.0.0.0:9100
     ZIPNET_SECRET_FILE: /run/secrets/node
 
-# The whole folder is mounted, so that nodes see a list that was replaced.
+# A node's settings are a link to the node.env in its folder of the deployment, and name files in that folder. The
+# variables above and those of the image override its paths of secrets and state. Whole folders are mounted, so that nodes
+# see a file that was replaced. The `setup` of release 0.1.3 wrote copies instead of links, which work here too.
 x-settings: &settings ./instance/settings:/etc/zipnet:ro
 
 x-server: &server
@@ -37,34 +39,40 @@ services:
     <<: *server
     command: [zipnet-server, --config, /etc/zipnet/zipnet-server-0]
     ports: ["127.0.0.1:9100:9100"]
-    volumes: [*settings, "server-0:/var/lib/zipnet"]
+    working_dir: /etc/deployment/server-1
+    volumes: [*settings, "./instance/deployment/server-1:/etc/deployment/server-1:ro", "server-0:/var/lib/zipnet"]
     secrets: [committee, { source: server-0, target: node }]
   zipnet-server-1:
     <<: *server
     command: [zipnet-server, --config, /etc/zipnet/zipnet-server-1]
     ports: ["127.0.0.1:9101:9100"]
-    volumes: [*settings, "server-1:/var/lib/zipnet"]
+    working_dir: /etc/deployment/server-2
+    volumes: [*settings, "./instance/deployment/server-2:/etc/deployment/server-2:ro", "server-1:/var/lib/zipnet"]
     secrets: [committee, { source: server-1, target: node }]
   zipnet-server-2:
     <<: *server
     command: [zipnet-server, --config, /etc/zipnet/zipnet-server-2]
     ports: ["127.0.0.1:9102:9100"]
-    volumes: [*settings, "server-2:/var/lib/zipnet"]
+    working_dir: /etc/deployment/server-3
+    volumes: [*settings, "./instance/deployment/server-3:/etc/deployment/server-3:ro", "server-2:/var/lib/zipnet"]
     secrets: [committee, { source: server-2, target: node }]
   zipnet-aggregator-0:
     <<: *node
     command: [zipnet-aggregator, --config, /etc/zipnet/zipnet-aggregator-0]
-    volumes: [*settings, "aggregator:/var/lib/zipnet"]
+    working_dir: /etc/deployment/aggregator-1
+    volumes: [*settings, "./instance/deployment/aggregator-1:/etc/deployment/aggregator-1:ro", "aggregator:/var/lib/zipnet"]
     secrets: [{ source: aggregator-0, target: node }]
   zipnet-client-0:
     <<: *node
     command: [zipnet-client, --config, /etc/zipnet/zipnet-client-0]
-    volumes: [*settings, "client-0:/var/lib/zipnet"]
+    working_dir: /etc/deployment/client-1
+    volumes: [*settings, "./instance/deployment/client-1:/etc/deployment/client-1:ro", "client-0:/var/lib/zipnet"]
     secrets: [{ source: client-0, target: node }]
   zipnet-client-1:
     <<: *node
     command: [zipnet-client, --config, /etc/zipnet/zipnet-client-1]
-    volumes: [*settings, "client-1:/var/lib/zipnet"]
+    working_dir: /etc/deployment/client-2
+    volumes: [*settings, "./instance/deployment/client-2:/etc/deployment/client-2:ro", "client-1:/var/lib/zipnet"]
     secrets: [{ source: client-1, target: node }]
 
 volumes:

@@ -4,6 +4,7 @@ name: zipnet-trial
 
 x-node: &node
   image: ${COMPOSE_PROJECT_NAME}
+  working_dir: /etc/zipnet
   depends_on:
     setup: { condition: service_completed_successfully }
 
@@ -38,6 +39,8 @@ services:
           mv setup/new setup/instance
         fi
         place() { [ -s "$$2" ] || cp "setup/instance/$$1" "$$2"; }
+        place deployment/server-1/allowed-clients settings/allowed-clients
+        place deployment/descriptor.json settings/descriptor.json
         for file in $$(cd setup/instance && ls settings/*); do place "$$file" "$$file"; done
         for node in zipnet-*; do place "secrets/$$node" "$$node/node"; done
         for node in zipnet-server-*; do place secrets/committee "$$node/committee"; done
@@ -54,32 +57,32 @@ services:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-server-0 }
     secrets: !reset []
-    volumes: [*settings, "server-0-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "server-0-secrets:/run/secrets:ro", "server-0:/var/lib/zipnet"]
   zipnet-server-1:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-server-1 }
     secrets: !reset []
-    volumes: [*settings, "server-1-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "server-1-secrets:/run/secrets:ro", "server-1:/var/lib/zipnet"]
   zipnet-server-2:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-server-2 }
     secrets: !reset []
-    volumes: [*settings, "server-2-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "server-2-secrets:/run/secrets:ro", "server-2:/var/lib/zipnet"]
   zipnet-aggregator-0:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-aggregator-0 }
     secrets: !reset []
-    volumes: [*settings, "aggregator-0-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "aggregator-0-secrets:/run/secrets:ro", "aggregator:/var/lib/zipnet"]
   zipnet-client-0:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-client-0 }
     secrets: !reset []
-    volumes: [*settings, "client-0-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "client-0-secrets:/run/secrets:ro", "client-0:/var/lib/zipnet"]
   zipnet-client-1:
     <<: *node
     extends: { file: ../compose.yaml, service: zipnet-client-1 }
     secrets: !reset []
-    volumes: [*settings, "client-1-secrets:/run/secrets:ro"]
+    volumes: !override [*settings, "client-1-secrets:/run/secrets:ro", "client-1:/var/lib/zipnet"]
 
 volumes:
   setup:
