@@ -2,7 +2,7 @@
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
-//! `location` finds the member's `folder`, `consent` guards the descriptor in it,
+//! `location` finds the member's `folder`, or `resume` does without a descriptor. `consent` guards the descriptor in it,
 //! and `confirmation` guards a folder that adds to the `memberships` in the user's `state_roots`.
 //! `settings` configures the client, and `service` installs the command for systemd.
 
@@ -17,6 +17,7 @@ mod memory;
 pub(super) mod page;
 mod path_list;
 mod period;
+mod resume;
 mod service;
 pub(super) mod session;
 mod settings;
@@ -59,15 +60,15 @@ pub(super) fn command() -> Command {
     Command::new("join")
         .about("Run a member's client, and serve a local web page for reading and publishing messages")
         .after_help(
-            "Keep it running: a member who leaves soon after writing can be identified as the author. If it runs \
-             already, this prints the address of its page.",
+            "Once you have joined one instance, `zipnet join` alone starts it. If it runs already, this prints the \
+             address of its page. Keep it running: a member who leaves soon after writing can be identified as the \
+             author.",
         )
         .arg(
             Arg::new("descriptor")
                 .value_name("DESCRIPTOR")
                 .value_parser(path())
-                .required_unless_present("instance")
-                .help("The instance's descriptor, a file from its operators"),
+                .help("The instance's descriptor, a file from its operators [default: that of your only membership]"),
         )
         .arg(descriptor::verify::fingerprint_flag())
         .arg(
@@ -110,13 +111,24 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let [source, given, copy] =
         ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
     let period = matches.get_one::<Duration>("keep").copied();
-    let Some(source) = source else {
-        let instance: &String = matches.get_one("instance").expect("clap requires it without a descriptor");
+    if let Some(instance) = matches.get_one::<String>("instance") {
         let locations = Locations::new(environment, instance);
         let path = locations.choose(given, None)?;
         request(&locations, &path, instance, copy)?;
         return keep::change(&path, period, environment).await.map(|()| 0);
+    }
+
+    // The guards below treat the folder's own descriptor as if the member had named it.
+    let (source, given) = match source {
+        Some(source) => (source.clone(), given.cloned()),
+        None => {
+            let folder = resume::folder(given, environment)?;
+            (folder.join(descriptor::FILE), Some(folder))
+        }
     };
+    let source = &source;
+    let given = given.as_ref();
+
     let descriptor = descriptor::read(source, Descriptor::parse)?;
     let instance = descriptor.operators.instance().name();
     let locations = Locations::new(environment, instance);

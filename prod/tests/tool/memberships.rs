@@ -104,6 +104,77 @@ fn a_first_description_must_have_the_requested_name() {
     assert!(!home.path("own/deployment.toml").exists());
 }
 
+#[test]
+fn join_alone_starts_the_only_membership_or_prints_its_page() {
+    for flags in ["", " --state-dir ~/own"] {
+        let (home, _) = with_two_descriptors();
+        let mut first = home.start(&format!("{GENUINE}{flags}"));
+        let identity = first.wait_text("member.request").raw;
+        first.wait_text("http://127.0.0.1");
+        first.stop();
+        fs::remove_dir_all(home.path("genuine")).unwrap();
+
+        let member = home.start("join");
+        assert!(!is_held(&member));
+        assert_eq!(member.wait_text("member.request").raw, identity);
+
+        let address = member.wait_text("http://127.0.0.1").raw;
+        home.run("join").assert_code(0).assert_stdout(address.trim());
+    }
+}
+
+#[test]
+fn join_alone_says_what_a_newcomer_must_type() {
+    let (home, _) = with_two_descriptors();
+    let command = "zipnet join descriptor.json --fingerprint DIGITS";
+    home.run("join").assert_code(2).assert_stderr(command).assert_stderr("--instance NAME");
+    home.run("join --state-dir ~/mistyped").assert_code(2).assert_stderr(command);
+    assert!(!home.path(".local/state/zipnet/acme/member").exists() && !home.path("mistyped").exists());
+
+    home.run("join --instance acme").assert_code(0);
+    home.run("join").assert_code(2).assert_stderr("For \"acme\", once").assert_stderr(command);
+
+    home.run(&format!("{GENUINE} --request-to ~/request")).assert_code(0);
+    fs::write(home.path(".local/state/zipnet/acme/member/descriptor.json"), "{").unwrap();
+    let damaged = home.run("join");
+    assert!(damaged.code != 0 && damaged.stderr.contains(command), "{}", damaged.stderr);
+}
+
+#[test]
+fn join_alone_never_chooses_among_memberships() {
+    let (home, fingerprint) = with_two_descriptors();
+    home.run(&format!("{GENUINE} --state-dir ~/first --request-to ~/request")).assert_code(0);
+    home.run(&format!("{SIMILAR} --state-dir ~/second --request-to ~/other")).assert_code(0);
+
+    let refused = home.run("join");
+    refused.assert_code(2).assert_stderr("For \"acme\":").assert_stderr("For \"acme.\" (never confirmed):");
+    assert!(!refused.stderr.contains(&fingerprint));
+    let commands = Vec::from_iter(refused.stderr.lines().filter_map(|line| line.strip_prefix("  zipnet ")));
+    let [genuine, similar] = commands[..] else { panic!("{}", refused.stderr) };
+    assert!(!is_held(&home.start(genuine)));
+    assert!(is_held(&home.start(similar)));
+
+    // A folder on a drive that is not mounted still counts.
+    fs::rename(home.path("first"), home.path("away")).unwrap();
+    home.run("join").assert_code(2).assert_stderr("restore this folder");
+}
+
+#[test]
+fn join_alone_confirms_no_fingerprint() {
+    let (home, fingerprint) = with_two_descriptors();
+    home.run(&format!("{GENUINE} --request-to ~/request")).assert_code(0);
+    home.run(&format!("{SIMILAR} --request-to ~/other")).assert_code(0);
+    fs::remove_dir_all(home.path(".local/state/zipnet/acme")).unwrap();
+
+    let member = home.start("join");
+    assert!(is_held(&member));
+    home.run(&format!("join --fingerprint {}", "0".repeat(64))).assert_code(1);
+    assert!(is_held(&member));
+
+    home.run(&format!("join --fingerprint {fingerprint}")).assert_code(0);
+    until_fits("the confirmation", || is_held(&member), |is_held| !is_held);
+}
+
 /// Also returns the fingerprint of the similar one.
 fn with_two_descriptors() -> (Home, String) {
     let home = Home::new();

@@ -107,13 +107,13 @@ pub(super) fn confirm(folder: &Path, given: Option<&Digest>) -> Result<(), CliEr
 }
 
 /// One that waits for its fingerprint may itself be from a forged descriptor.
-fn label(membership: &KnownMembership) -> String {
+pub(super) fn label(membership: &KnownMembership) -> String {
     let is_unconfirmed = membership.folder.join(FILE).metadata().is_ok_and(|file| file.len() == 0);
     let remark = if is_unconfirmed { " (never confirmed)" } else { "" };
     format!("{:?}{remark}", membership.instance)
 }
 
-fn is_request(folder: &Path) -> bool {
+pub(super) fn is_request(folder: &Path) -> bool {
     folder::has_identity(folder) && !folder.join(descriptor::FILE).exists()
 }
 

@@ -1,0 +1,92 @@
+//! Finds the membership that `zipnet join` continues when it is given no descriptor.
+//!
+//! It never chooses among several, because a further one may come from a forged descriptor.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use zipnet_facts::ExitCode;
+use zipnet_node::descriptor::Descriptor;
+
+use super::confirmation::{is_request, label};
+use super::memberships::{self, KnownMembership};
+use crate::error::CliError;
+use crate::tool::descriptor;
+use crate::tool::shell::word;
+
+const WITH_DESCRIPTOR: &str = "zipnet join descriptor.json --fingerprint DIGITS";
+
+/// A folder that has a readable descriptor. `given` is that of `--state-dir`. It writes nothing.
+pub(super) fn folder(
+    given: Option<&PathBuf>,
+    environment: &BTreeMap<String, String>,
+) -> Result<PathBuf, CliError> {
+    let folder = match given {
+        Some(folder) => folder.clone(),
+        None => only_membership(environment)?,
+    };
+
+    let advice = format!(
+        "Get the operators' descriptor and its fingerprint, and run:\n  {}",
+        command_with_descriptor(&folder)
+    );
+    if !has_descriptor(&folder) {
+        return Err(usage(format!("there is no descriptor in {}\n{advice}", word(&folder))));
+    }
+    if let Err(error) = descriptor::read(&folder.join(descriptor::FILE), Descriptor::parse) {
+        return Err(format!("{error}\n{advice}").into());
+    }
+    Ok(folder)
+}
+
+fn only_membership(environment: &BTreeMap<String, String>) -> Result<PathBuf, CliError> {
+    let known = Vec::from_iter(memberships::all(environment));
+    let heading = match &known[..] {
+        [] => return Err(no_membership()),
+        // A folder that `zipnet join` has never used may be that of a `zipnet-client`.
+        [only] if super::owns(&only.folder) => return Ok(only.folder.clone()),
+        [_] => "you have not run zipnet join with a descriptor yet, or its files are gone.",
+        _ => "you have several memberships. Choose one.",
+    };
+    let choices = String::from_iter(known.iter().map(choice));
+    Err(usage(format!("{heading}{choices}")))
+}
+
+fn no_membership() -> CliError {
+    usage(format!(
+        "you have not joined an instance yet.\n\
+         With its descriptor, and its fingerprint from an operator whom you trust, run:\n  \
+         {WITH_DESCRIPTOR}\n\
+         As a founding member, before there is a descriptor, run:\n  \
+         zipnet join --instance NAME --request-to YOUR-NAME.request"
+    ))
+}
+
+/// Names a membership, and says what to type for it.
+fn choice(membership: &KnownMembership) -> String {
+    let name = label(membership);
+    let folder = &membership.folder;
+    if is_request(folder) {
+        format!(
+            "\nFor {name}, once the operators have sent its descriptor:\n  {}",
+            command_with_descriptor(folder)
+        )
+    } else if has_descriptor(folder) {
+        format!("\nFor {name}:\n  zipnet join --state-dir {}", word(folder))
+    } else {
+        format!("\nFor {name}, first restore this folder, or make it readable:\n  {}", word(folder))
+    }
+}
+
+fn command_with_descriptor(folder: &Path) -> String {
+    format!("{WITH_DESCRIPTOR} \\\n    --state-dir {}", word(folder))
+}
+
+fn has_descriptor(folder: &Path) -> bool {
+    folder.join(descriptor::FILE).exists()
+}
+
+/// The command lacks an argument.
+fn usage(text: String) -> CliError {
+    CliError::from(text).with_code(ExitCode::Usage.number())
+}
