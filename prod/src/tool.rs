@@ -127,7 +127,8 @@ fn command() -> Command {
     let command = Command::new("zipnet")
         .about("Anonymous broadcast: take part in an instance, or set one up and operate it")
         .version(env!("CARGO_PKG_VERSION"))
-        .after_help(EXIT_CODES)
+        .after_help("`zipnet --help` lists all commands, and `zipnet help COMMAND` explains one.")
+        .after_long_help(EXIT_CODES)
         .max_term_width(HELP_WIDTH_MAX)
         .subcommand_required(true)
         .arg_required_else_help(true);
