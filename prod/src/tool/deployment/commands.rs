@@ -233,10 +233,12 @@ fn summarize(deployment: &mut Deployment, installs: bool) -> Result<String, CliE
         let value = next.settings.get(it.variable).map(String::as_str);
         Some(format!("{} {}", it.key(), value.or((!settings::is_optional(it.variable)).then_some("unset"))?))
     };
-    let settings = Vec::from_iter(settings::SHARED.iter().filter_map(shown)).join(", ");
+    let mut settings = vec![format!("min_participants {}", next.descriptor.min_participants)];
+    settings.extend(settings::SHARED.iter().filter_map(shown));
+    let settings = fill(&settings.join(", "), "settings: ", "  ");
     let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
     Ok(format!(
-        "instance: {instance}\n{counts}\nsettings: {settings}\n{}\n\n{}\n\n{promise}\n\n",
+        "instance: {instance}\n{counts}\n{settings}\n{}\n\n{}\n\n{promise}\n\n",
         announcement(&next.descriptor),
         founding::particulars(next, is_member)
     ))

@@ -124,11 +124,20 @@ pub(in crate::tool) fn sequences(descriptor: &Descriptor) -> String {
 }
 
 pub(in crate::tool) fn floors(descriptor: &Descriptor) -> String {
-    let Descriptor { operators, min_participants, min_servers, .. } = descriptor;
+    floors_with(descriptor, &fixed_floor(descriptor))
+}
+
+/// A descriptor does not say how many absences the servers allow, which can raise the participant floor.
+fn fixed_floor(descriptor: &Descriptor) -> String {
+    format!("{} or more", descriptor.min_participants)
+}
+
+fn floors_with(descriptor: &Descriptor, participants: &str) -> String {
+    let Descriptor { operators, min_servers, .. } = descriptor;
     let servers =
         min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
     let (least, all) = (operators.min_operators(), operators.statements().len());
-    format!("{min_participants} participants, {servers}, {least} of {all} operators")
+    format!("{participants} participants, {servers}, {least} of {all} operators")
 }
 
 pub(super) const fn attestation(descriptor: &Descriptor) -> &'static str {
@@ -172,6 +181,15 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
 
 /// What the fingerprint covers besides the instance and the operators.
 pub(in crate::tool) fn parameter_rows(descriptor: &Descriptor) -> Vec<String> {
+    rows_with(descriptor, &fixed_floor(descriptor))
+}
+
+/// Like [`parameter_rows`], for a caller that knows the participant floor of the servers.
+pub(in crate::tool) fn parameter_rows_with_floor(descriptor: &Descriptor, floor: u32) -> Vec<String> {
+    rows_with(descriptor, &floor.to_string())
+}
+
+fn rows_with(descriptor: &Descriptor, participants: &str) -> Vec<String> {
     let Descriptor { universe, params, archives, .. } = descriptor;
     let rounds = match params.code() {
         None => {
@@ -189,7 +207,7 @@ pub(in crate::tool) fn parameter_rows(descriptor: &Descriptor) -> Vec<String> {
     let mut rows = vec![
         row("universe", universe),
         row("rounds", &rounds),
-        row("floors", &floors(descriptor)),
+        row("floors", &floors_with(descriptor, participants)),
         row("attestation", &attestation(descriptor)),
     ];
     rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));

@@ -343,6 +343,19 @@ fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_
 }
 
 #[test]
+fn a_coded_budget_sizes_the_rounds_and_keeps_the_send_delay() {
+    for (flag, send_delay) in [("", "3"), (" --send-delay 1", "1")] {
+        let folder = Folder::init(&format!("{ADDRESSES} --clients 12 --layout coded --metered 60{flag}"));
+
+        assert_eq!(folder.settings("server-2")["ROUND_PERIOD"], "7.5s");
+        assert_eq!(folder.settings("client-2")["SEND_DELAY"], send_delay);
+        folder
+            .ok("descriptor show ./descriptor.json")
+            .assert_stdout("3-byte rows, messages of up to 1024 bytes");
+    }
+}
+
+#[test]
 fn every_server_gets_a_shared_period_and_a_deadline_that_fits_it() {
     let deployment = Folder::init(&format!("{ADDRESSES} --clients 50 --metered 20"));
     deployment.ok("deployment add ./ server new.example:4100");

@@ -12,6 +12,7 @@ use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described, read_folders};
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::writes::{Files, Mode};
+use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::request::Request;
 use crate::tool::secret::fresh_secret;
@@ -83,5 +84,7 @@ pub(crate) fn run(
     }
     let mut deployment = Deployment::new(files, description, folders);
     member_names::record(&mut deployment, &members)?;
+    let traffic = founding::traffic(&deployment.next, matches);
+    deployment.report.note(file::NAME, &traffic);
     Ok(deployment)
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
-use zipnet_facts::variable::{HISTORY_DAYS, MAX_ABSENT, Policy, recommended_floor};
+use zipnet_facts::variable::{
+    HISTORY_DAYS, MAX_ABSENT, NUM_SLOTS, Policy, ROUND_PERIOD, ROW_BYTES, recommended_floor,
+};
 
 use super::arguments::given_settings;
 use crate::error::{CliError, bail};
@@ -13,7 +15,7 @@ use crate::flags;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
-use crate::tool::deployment::rules::traffic::requirements;
+use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds, requirements};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters;
@@ -44,6 +46,18 @@ pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
         .chain([period.argument().help(format!("{} [default: {}]", period.help, period.recommended()))])
         .chain([client_settings::switch()])
         .chain(parameters::arguments())
+        .chain(budget_arguments())
+}
+
+fn budget_arguments() -> [Arg; 2] {
+    let metered = flags::option("metered", "MB")
+        .value_parser(clap::value_parser!(u32))
+        .conflicts_with_all([NUM_SLOTS, "round-period"])
+        .help("Choose the round period and the vector's size for a budget of megabytes per client and day");
+    let per_day = count_flag("per-day", 1)
+        .default_value(MESSAGES.to_string())
+        .help("Expected number of messages per member and day");
+    [metered, per_day]
 }
 
 /// Numbers the nodes of each kind, and checks that they make an instance.
@@ -110,7 +124,47 @@ pub(crate) fn describe(
         }
     }
     description.follow_statements()?;
+    meter(&mut description, matches)?;
     Ok(description)
+}
+
+/// Sizes the rounds for `--metered`, if that is given. The send delay stays as it is.
+fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliError> {
+    let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
+    let params = description.descriptor.params;
+    let is_coded = params.code().is_some();
+    if is_coded && matches.contains_id(ROW_BYTES) {
+        bail!("--metered chooses the size of coded rows: leave out --row-bytes");
+    }
+
+    let size_flag = if is_coded { "--max-message-bytes" } else { "--slot-bytes" };
+    let rounds = match group(description, matches).fit(params, f64::from(*budget)) {
+        Ok(rounds) => rounds,
+        Err(Some(least)) => bail!(
+            "a client of this group needs at least {} MB per day: raise --metered. The least budget also depends on \
+             --per-day, {size_flag}, --key-lifetime and the number of servers",
+            least.ceil()
+        ),
+        Err(None) if is_coded => {
+            bail!(
+                "no rounds can carry so many messages in time: lower --per-day, --send-delay or {size_flag}"
+            )
+        }
+        Err(None) => bail!("no rounds can carry so many messages in time: lower --per-day or --send-delay"),
+    };
+
+    description.descriptor.params = rounds.params;
+    description.settings.insert(ROUND_PERIOD, format!("{}s", rounds.period_s));
+    Ok(())
+}
+
+/// The traffic and the delay that members can expect.
+pub(crate) fn traffic(description: &Description, matches: &ArgMatches) -> String {
+    group(description, matches).summary(Rounds::of(description))
+}
+
+fn group(description: &Description, matches: &ArgMatches) -> Group {
+    Group::of(description, *matches.get_one("per-day").expect("it has a default"))
 }
 
 /// How many nodes of each kind there are.
@@ -129,7 +183,7 @@ pub(crate) fn counts(description: &Description) -> String {
 /// What the first operator has chosen besides the shared settings, in full, for comparison. A member's node has no list
 /// of the other members.
 pub(crate) fn particulars(description: &Description, is_member: bool) -> String {
-    let mut rows = show::parameter_rows(&description.descriptor);
+    let mut rows = show::parameter_rows_with_floor(&description.descriptor, description.floor());
     let node_rows = |label: &str, node: &Node| {
         [show::row(label, &node.peer)]
             .into_iter()

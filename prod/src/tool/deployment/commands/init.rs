@@ -9,7 +9,7 @@ use std::path::Path;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
-use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, NUM_SLOTS, ROUND_PERIOD};
+use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 use zipnet_node::descriptor::{Descriptor, statement_text};
 
 use super::arguments::{folder_argument, root};
@@ -19,10 +19,8 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::files::writes::{Files, Mode};
-use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node, address};
-use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::show::announcement;
 use crate::tool::descriptor::{self, last_statement_path};
@@ -56,13 +54,6 @@ pub(crate) fn command() -> Command {
         .arg(count_flag("clients", 2).required(true).help("Number of clients; only these may take part"))
         .arg(count_flag("operators", 1).default_value("1").help("Number of operator keys; servers are assigned in turn"))
         .args(founding::arguments())
-        .arg(
-            flags::option("metered", "MB")
-                .value_parser(clap::value_parser!(u32))
-                .conflicts_with_all([NUM_SLOTS, "round-period"])
-                .help("Choose the round period and the number of slots for a budget of megabytes per client and day"),
-        )
-        .arg(count_flag("per-day", 1).default_value(MESSAGES.to_string()).help("Expected number of messages per member and day"))
         .arg(flags::switch("dry-run").help("Print the summary and the next steps, and write nothing"))
 }
 
@@ -96,7 +87,7 @@ pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
         // This call created the folder, so it holds nothing else.
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
-    let traffic = group(&deployment.next, matches).summary(Rounds::of(&deployment.next));
+    let traffic = founding::traffic(&deployment.next, matches);
     terminal::to_stdout(&next_steps(&mut deployment, &traffic, is_dry));
     founding::warn_of_stalls(&deployment.next);
     Ok(0)
@@ -104,30 +95,6 @@ pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
 
 fn count(matches: &ArgMatches, name: &str) -> usize {
     usize::from(*matches.get_one::<u16>(name).expect("it is required or has a default"))
-}
-
-fn group(description: &Description, matches: &ArgMatches) -> Group {
-    Group::of(description, *matches.get_one("per-day").expect("it has a default"))
-}
-
-/// Sizes the rounds for `--metered`, if that is given.
-fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliError> {
-    let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
-    if description.descriptor.params.code().is_some() {
-        bail!("--metered needs the slot layout, because the repeats of coded rounds have no fixed cost");
-    }
-    let rounds = match group(description, matches).fit(description.descriptor.params, f64::from(*budget)) {
-        Ok(rounds) => rounds,
-        Err(Some(least)) => bail!(
-            "a client of this group needs at least {} MB per day: raise --metered. The least budget also depends on \
-             --per-day, --slot-bytes, --key-lifetime and the number of servers",
-            least.ceil()
-        ),
-        Err(None) => bail!("no rounds can carry so many messages in time: lower --per-day or --send-delay"),
-    };
-    description.descriptor.params = rounds.params;
-    description.settings.insert(ROUND_PERIOD, format!("{}s", rounds.period_s));
-    Ok(())
 }
 
 fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
@@ -164,8 +131,7 @@ fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> R
         files.write(path, secret.clone(), Mode::Secret);
     }
     let statements = operators(&mut files, &nodes, instance, count(matches, "operators"))?;
-    let mut description = founding::describe(statements, nodes, matches, environment)?;
-    meter(&mut description, matches)?;
+    let description = founding::describe(statements, nodes, matches, environment)?;
     Descriptor::parse(&description.descriptor.text())?;
     Ok(Deployment::new(files, description, folders))
 }

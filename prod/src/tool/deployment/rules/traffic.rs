@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use zipnet_core::layout::coded::{Code, PIECES_MAX, TAG_BYTES};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
+use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, Policy, ROUND_PERIOD, SEND_DELAY};
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::Tuning;
 use zipnet_reports::words::counted_len;
@@ -34,6 +35,8 @@ const UPLINK_STEP_KBIT_S: f64 = 16.0;
 
 /// The periods to choose from, in seconds. The first is the default.
 const PERIODS_S: [f64; 6] = [3.0, 5.0, 10.0, 15.0, 20.0, 30.0];
+/// The same for the coded layout. At 7.5 s, a send delay of 1 is spread as widely as the default of 3 at 3 s.
+const CODED_PERIODS_S: [f64; 7] = [3.0, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0];
 
 /// The default number of messages per member and day.
 pub(crate) const MESSAGES: u16 = 5;
@@ -46,6 +49,10 @@ const COLLISIONS_MAX: f64 = 0.05;
 const QUEUED_MAX: f64 = 0.25;
 /// Messages come in bursts, as in a conversation, which fewer slots could not take.
 const SLOTS_MIN: u32 = 4;
+/// The share of a coded vector that a busy round's messages may fill on average, if all have the greatest length.
+const CODED_LOAD_MAX: f64 = 0.5;
+/// The mean number of messages in a busy coded round, which is half of what its directory can list.
+const CODED_MESSAGES_MAX: f64 = 64.0;
 
 /// What traffic depends on, besides the size and period of rounds.
 #[derive(Clone, Copy)]
@@ -116,28 +123,48 @@ impl Group {
         ((sent + read) * PER_VECTOR_BYTE + fixed + DAY_S * per_second) / 1e6
     }
 
-    /// The most frequent rounds that stay within a budget of megabytes, with as many slots as it allows. They have the slot
-    /// size of `base`.
+    /// The most frequent rounds that stay within a budget of megabytes, with the largest vector that it allows. They
+    /// have the layout and the message limit of `base`, and a larger vector only if the messages need it.
     ///
     /// # Errors
     /// The smallest budget that would be enough, if any is.
     pub(crate) fn fit(self, base: RoundParams, budget: f64) -> Result<Rounds, Option<f64>> {
-        let rounds = |slots, period_s| {
-            let params = RoundParams::new(slots, base.slot_bytes() as u32, base.tag_len() as u32).ok()?;
-            Some(Rounds { params, period_s })
-        };
-        let smallest = PERIODS_S.into_iter().filter_map(|period_s| {
-            let slots = (self.messages_per_busy_round(period_s) / -(-COLLISIONS_MAX).ln_1p()).ceil();
-            let queued =
-                self.messages_per_busy_round(period_s) / self.members as f64 * (self.send_delay + 1.0);
-            rounds((slots as u32).max(SLOTS_MIN), period_s).filter(|_| queued <= QUEUED_MAX)
-        });
+        let periods_s: &[f64] = if base.code().is_some() { &CODED_PERIODS_S } else { &PERIODS_S };
+        let smallest = Vec::from_iter(periods_s.iter().filter_map(|period_s| self.smallest(base, *period_s)));
+
         let fits = |rounds: &Rounds| self.megabytes(*rounds) <= budget;
-        let least = || smallest.clone().map(|it| self.megabytes(it)).reduce(f64::min);
-        let first = smallest.clone().find(fits).ok_or_else(least)?;
-        let larger =
-            (first.params.num_slots()..=base.num_slots()).filter_map(|slots| rounds(slots, first.period_s));
+        let Some(first) = smallest.iter().copied().find(fits) else {
+            return Err(smallest.iter().map(|rounds| self.megabytes(*rounds)).reduce(f64::min));
+        };
+
+        let larger = (size(first.params)..=size(base)).filter_map(|size| resized(base, size));
+        let larger = larger.map(|params| Rounds { params, ..first });
         Ok(larger.take_while(fits).last().unwrap_or(first))
+    }
+
+    /// The smallest rounds that carry the group's messages at this period, if it suits the group.
+    fn smallest(self, base: RoundParams, period_s: f64) -> Option<Rounds> {
+        let messages = self.messages_per_busy_round(period_s);
+        let queued = messages / self.members as f64 * (self.send_delay + 1.0);
+        if queued > QUEUED_MAX {
+            return None;
+        }
+
+        let size = if base.code().is_some() {
+            // No period can spread a delay of 0.
+            let is_too_narrow =
+                self.send_delay > 0.0 && spread_s(self.send_delay, period_s) < default_spread_s();
+            if is_too_narrow || messages > CODED_MESSAGES_MAX {
+                return None;
+            }
+            let longest = (base.payload_bytes() + TAG_BYTES) as f64;
+            let capacity = longest.max(messages * longest / CODED_LOAD_MAX);
+            (capacity / PIECES_MAX as f64).ceil() as u32
+        } else {
+            let slots = (messages / -(-COLLISIONS_MAX).ln_1p()).ceil();
+            (slots as u32).max(SLOTS_MIN)
+        };
+        Some(Rounds { params: resized(base, size)?, period_s })
     }
 
     /// What members can expect.
@@ -160,9 +187,35 @@ impl Group {
                 collisions * 100.0,
                 params.num_slots()
             );
+        } else {
+            text += " A full round is repeated, which costs more. A dishonest member can fill every round.";
         }
         text
     }
+}
+
+/// What a budget varies: the number of slots, or the bytes of a coded row.
+fn size(params: RoundParams) -> u32 {
+    params.code().map_or(params.num_slots(), |code| code.row_bytes() as u32)
+}
+
+/// The parameters with another [`size`], if they are valid.
+fn resized(base: RoundParams, size: u32) -> Option<RoundParams> {
+    match base.code() {
+        Some(code) => Code::new(size, code.max_message_bytes() as u32).ok().map(RoundParams::coded),
+        None => RoundParams::new(size, base.slot_bytes() as u32, base.tag_len() as u32).ok(),
+    }
+}
+
+/// The standard deviation of the time for which a send delay holds a message back. The number of rounds is geometric.
+fn spread_s(send_delay: f64, period_s: f64) -> f64 {
+    (send_delay * (send_delay + 1.0)).sqrt() * period_s
+}
+
+/// The spread in a deployment with the default send delay and period.
+fn default_spread_s() -> f64 {
+    let rounds = Policy::of(SEND_DELAY).recommended.fixed().and_then(|it| it.parse().ok());
+    spread_s(rounds.expect("a new deployment has a send delay"), PERIODS_S[0])
 }
 
 /// What rounds need of the members, as a sentence without its full stop.
@@ -179,6 +232,37 @@ pub(crate) fn requirements(description: &Description) -> String {
 mod tests {
     use super::*;
 
+    const CODED: RoundParams = RoundParams::coded(Code::DEFAULT);
+
+    #[test]
+    fn a_coded_budget_never_narrows_the_spread_of_the_delay() {
+        for (send_delay, period_s) in [(1.0, 7.5), (2.0, 5.0), (3.0, 3.0), (10.0, 3.0)] {
+            let rounds = group(50, send_delay).fit(CODED, 10_000.0).unwrap();
+            assert_eq!(rounds, Rounds { params: CODED, period_s }, "{send_delay}");
+        }
+    }
+
+    #[test]
+    fn coded_rounds_stay_within_the_budget_and_keep_the_message_limit() {
+        for members in [2, 12, 50, 10_000] {
+            let group = group(members, 1.0);
+            let least = group.fit(CODED, 0.0).unwrap_err().unwrap();
+
+            for budget in [least, least * 1.2, least * 3.0] {
+                let rounds = group.fit(CODED, budget).unwrap();
+                assert!(group.megabytes(rounds) <= budget, "{rounds:?}");
+                assert_eq!(rounds.params.payload_bytes(), CODED.payload_bytes());
+            }
+        }
+    }
+
+    #[test]
+    fn a_busier_group_needs_a_larger_coded_budget() {
+        let least = |messages| Group { messages, ..group(50, 1.0) }.fit(CODED, 0.0).unwrap_err();
+        assert!(least(5).unwrap() < least(100).unwrap());
+        assert_eq!(least(10_000), None);
+    }
+
     #[test]
     fn a_larger_budget_never_gives_slower_rounds_and_the_least_one_is_enough() {
         for (servers, members, messages) in [(3, 2, 1), (3, 50, 10), (9, 50, 200), (3, 10_000, 10)] {
@@ -192,5 +276,9 @@ mod tests {
             });
             assert!(periods.is_sorted_by(|one, next| one >= next) && periods[4] == 3.0, "{periods:?}");
         }
+    }
+
+    fn group(members: usize, send_delay: f64) -> Group {
+        Group { servers: 3, members, messages: MESSAGES, key_lifetime: Duration::from_secs(900), send_delay }
     }
 }
