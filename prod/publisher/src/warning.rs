@@ -87,6 +87,13 @@ impl Status {
         self.1
     }
 
+    /// The participant floor of a publisher's last round, or 1, for `zipnet join`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn round_floor(&self) -> u32 {
+        self.0.min_participants
+    }
+
     /// Whether rounds finish and, for a publisher, can take its messages.
     #[must_use]
     pub const fn is_ready(&self) -> bool {

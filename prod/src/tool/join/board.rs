@@ -76,6 +76,8 @@ pub(super) struct Board {
     pub(super) period: Period,
     /// Why the conversation is not being saved.
     pub(super) save_failure: Option<String>,
+    /// The participant floor of the client's last round, or 1 before it.
+    pub(super) round_floor: u32,
     started: u64,
     standing: Standing,
     has_connected: bool,
@@ -101,6 +103,7 @@ impl Board {
             membership,
             period: Period::default(),
             save_failure: None,
+            round_floor: 1,
             started: now,
             standing: Standing::Disconnected,
             has_connected: false,
@@ -142,7 +145,7 @@ impl Board {
             "advice": advice,
             "alerts": Vec::from_iter(alert),
             "knowledge": wording::knowledge(newest.map(|it| (it.participants, now.saturating_sub(it.arrived)))),
-            "floor": wording::floor(self.membership.floor),
+            "floor": wording::floor(self.membership.floor, self.round_floor),
             "kept": wording::kept(self.period),
             "storage": self.storage_warnings(now).join(" "),
             "progress": progress.unwrap_or_default(),

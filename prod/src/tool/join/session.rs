@@ -97,6 +97,7 @@ async fn take_part(
                 let is_new = status.notes().iter().any(|note| note.name() == "just-joined");
                 let causes = Vec::from_iter(status.causes().iter().map(ToString::to_string));
                 board.lock().set_status(status.standing(), &causes, is_new);
+                board.lock().round_floor = status.round_floor();
                 let title = board.lock().phase(wall_clock()).title();
                 if std::mem::replace(&mut printed, title) != title {
                     terminal::to_stderr(title);

@@ -32,6 +32,24 @@ fn only_confirmed_messages_are_listed_and_an_unconfirmed_round_is_named() {
 }
 
 #[test]
+fn the_page_names_the_higher_floor() {
+    let mut board = board();
+    assert_eq!(
+        board.snapshot(0, 0)["floor"],
+        "Your messages go only into rounds with at least 3 participants."
+    );
+
+    board.round_floor = 7;
+    assert_eq!(
+        board.snapshot(0, 0)["floor"],
+        "The servers currently require at least 7 participants in a round."
+    );
+
+    board.membership.floor = 1;
+    assert_eq!(board.snapshot(0, 0)["floor"], "Your messages can go into a round in which you are alone.");
+}
+
+#[test]
 fn an_earlier_log_that_is_being_fetched_does_not_count_as_the_last_round() {
     let mut board = board();
     board.conversation.preview(

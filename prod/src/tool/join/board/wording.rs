@@ -151,10 +151,14 @@ pub(super) fn knowledge(last: Option<(u32, u64)>) -> String {
     }
 }
 
-pub(super) fn floor(floor: u32) -> String {
-    match floor {
-        0 | 1 => "Your messages can go into a round in which you are alone.".to_owned(),
-        floor => format!("Your messages go only into rounds with at least {floor} participants."),
+/// Names one floor. Once the servers' is known and higher, it is the one at which rounds stop.
+pub(super) fn floor(own_floor: u32, round_floor: u32) -> String {
+    if own_floor < 2 {
+        "Your messages can go into a round in which you are alone.".to_owned()
+    } else if round_floor > own_floor {
+        format!("The servers currently require at least {round_floor} participants in a round.")
+    } else {
+        format!("Your messages go only into rounds with at least {own_floor} participants.")
     }
 }
 
