@@ -33,6 +33,7 @@ stage_runbooks() {
   sweep runbooks scenarios/runbooks --seeds 8 --check-determinism 0.2
   sweep recommended {,coded:}scenarios/runbooks --send-as-join --seeds 1..3
   sweep coded scenarios/runbooks --layout coded --seeds 3
+  sweep metered scenarios/runbooks scenarios/faults/metered-burst.toml --metered --send-as-join --seed 1
 }
 
 stage_steps() { sweep steps scenarios/runbooks --send-as-join --mutate --seeds 6 --check-determinism 0; }

@@ -23,6 +23,9 @@ QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|
 QUERY_SECONDS = 240
 # A routine step must take effect sooner.
 ROUTINE_QUERY_SECONDS = 90
+# Where the start page only sets up an instance for another page, it gets the same vector with a shorter period.
+BUDGET_FLAG = "--metered 60"
+SHORT_PERIOD_FLAGS = "--row-bytes 3 --round-period 1s"
 
 
 @dataclass
@@ -35,6 +38,7 @@ class Rehearsal:
     new_instance: str
     network: Network
     has_default_timing: bool
+    shortens_period: bool = False
     machines: dict[str, hosts.Host] = field(default_factory=dict)
     variables: dict[str, str] = field(default_factory=dict)
     began: float = field(default_factory=time.monotonic)
@@ -92,7 +96,8 @@ class Rehearsal:
 
         await _eventually(differences)
         restarts = [f"{name} restarted" for name, pid in self._processes().items() if processes.get(name, pid) != pid]
-        if staged.is_routine and (problems := [*restarts, *messages.losses(), *pauses.problems()]):
+        problems = [*restarts, *messages.losses(), *pauses.problems(self.has_default_timing)]
+        if staged.is_routine and problems:
             raise Failure("\n".join(problems))
         pause = f", longest pause {pauses.longest} polls" if staged.is_routine else ""
         return f", {len(messages.landed())} messages, {effort.total(page)} commands{pause}"
@@ -119,6 +124,8 @@ class Rehearsal:
         if is_second_instance and not name.startswith("member"):
             name = f"new{name}"
         host, text = await self._host(name), command.text
+        if self.shortens_period:
+            text = text.replace(BUDGET_FLAG, SHORT_PERIOD_FLAGS)
         if is_second_instance:
             text = f"name={self.new_instance}; mkdir -p second; cd second\n{text}"
         deadline = time.monotonic() + (seconds if QUERY.match(command.text) else 0)
@@ -178,6 +185,7 @@ async def execute(page: Page, binaries: Path, results: Path, has_default_timing:
         network, new_instance = cleanup.enter_context(reserve_network()), staging.load(page.name).new_instance
         rehearsal = Rehearsal(binaries, folder, results, transcript, cleanup, new_instance, network, has_default_timing)
         if not staging.load(page.name).founds:
+            rehearsal.shortens_period = not has_default_timing
             await rehearsal.page(pages.load(FIRST_PAGE))
             summary = await rehearsal.procedure(page)
         else:

@@ -12,6 +12,8 @@ from .traffic import POLL_SECONDS
 PORT = 4100
 # At least three default round periods. Polls are counted instead of seconds, because a busy machine delays them too.
 PAUSE_POLLS_MAX = 9
+# Three of the start page's periods, for runs that do not shorten them.
+SLOW_PAUSE_POLLS_MAX = 23
 
 
 @dataclass
@@ -30,8 +32,8 @@ class Pauses:
         else:
             self.finalized, self.current = finalized, 0
 
-    def problems(self) -> list[str]:
-        too_long = self.longest > PAUSE_POLLS_MAX
+    def problems(self, has_default_timing: bool = False) -> list[str]:
+        too_long = self.longest > (SLOW_PAUSE_POLLS_MAX if has_default_timing else PAUSE_POLLS_MAX)
         return [f"no round was finalized for at least {self.longest * POLL_SECONDS} s"] if too_long else []
 
 

@@ -158,9 +158,9 @@ class Commands(unittest.IsolatedAsyncioTestCase):
 
 class Effort(unittest.TestCase):
     def test_the_commands_on_all_machines_of_an_operator_count(self) -> None:
-        page = pages.load("start-with-independent-operators")
-        found = list(effort.excess(page, {"steps": [1], "operator": 1, "member": 1}))
-        self.assertEqual(found, ["the owner of server1 runs 2 commands in steps [1]"])
+        page = pages.load("start-an-instance")
+        found = list(effort.excess(page, {"steps": [2], "operator": 1, "member": 1}))
+        self.assertEqual(found, ["the owner of server1 runs 2 commands in steps [2]"])
 
     def test_a_secret_outside_its_machine_is_found(self) -> None:
         with tempfile.TemporaryDirectory() as name:

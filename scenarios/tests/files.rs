@@ -115,7 +115,9 @@ fn the_runbook_names_are_the_procedure_pages() {
     let pages = std::fs::read_dir(root().join("../docs/procedures")).expect("the manual has procedures");
     let pages =
         pages.filter_map(|page| Some(page.ok()?.file_name().to_str()?.strip_suffix(".md")?.to_owned()));
-    let pages: BTreeSet<_> = pages.filter(|page| page != "README").collect();
+    let mut pages: BTreeSet<_> = pages.filter(|page| page != "README").collect();
+    // Scenario files of release 0.1.3 may name this former page.
+    pages.insert("start-with-independent-operators".to_owned());
     let schema: serde_json::Value = serde_json::from_str(&schema::text()).expect("the schema is JSON");
     let names = schema["properties"]["runbook"]["enum"].as_array().expect("it lists the names");
     let names = names.iter().filter_map(|name| Some(name.as_str()?.strip_prefix("procedures/")?.to_owned()));

@@ -1,6 +1,7 @@
 //! Tests how the recommended settings combine with a scenario's own.
 
 use zipnet_scenarios::node::Role;
+use zipnet_scenarios::value::Span;
 use zipnet_scenarios::{Diagnostic, Kind, Scenario, read};
 
 fn scenario(topology: &str, keys: &str) -> Result<Scenario, Vec<Diagnostic>> {
@@ -65,6 +66,47 @@ fn contradictions_are_refused() {
         ("readers = 'client:all'", Kind::ImpossibleTopology),
     ] {
         assert_eq!(scenario(tables, "").expect_err("the scenario is invalid")[0].kind, kind, "{tables}");
+    }
+}
+
+#[test]
+fn only_the_key_selects_the_metered_instance() {
+    for (keys, period, send_delay, vector_bytes) in
+        [("", None, "3", 16_384), ("metered = {}", Some("7.5s"), "1", 2_464)]
+    {
+        assert_eq!(value("", keys, Role::Server, "ZIPNET_ROUND_PERIOD").as_deref(), period);
+        assert_eq!(value("", keys, Role::Client, "ZIPNET_SEND_DELAY").as_deref(), Some(send_delay));
+
+        let params = scenario("", keys).expect("the scenario is valid").main().params;
+        assert_eq!(params.round().expect("nodes accept them").vector_bytes(), vector_bytes);
+    }
+}
+
+#[test]
+fn a_shorter_period_weakens_the_metered_instance() {
+    let topology = "env.ZIPNET_ROUND_PERIOD = '3s'";
+    let errors = scenario(topology, "metered = {}").expect_err("it narrows the delay");
+    assert_eq!(errors[0].kind, Kind::Unreachable);
+
+    for (key, period) in [("replace = true", "7.5s"), ("keep = ['ZIPNET_ROUND_PERIOD']", "3s")] {
+        let keys = format!("metered = {{}}\n{key}");
+        assert_eq!(value(topology, &keys, Role::Server, "ZIPNET_ROUND_PERIOD").as_deref(), Some(period));
+    }
+}
+
+#[test]
+fn limits_on_rounds_grow_only_with_a_replaced_period() {
+    let short = "env.ZIPNET_ROUND_PERIOD = '3s'";
+    let written = Span::from_millis(10_000).expect("it is short enough");
+    for (topology, keys, timeout_ms, gap_ms) in [
+        (short, "replace = true", 10_000, 10_000),
+        ("", "metered = {}", 10_000, 10_000),
+        (short, "metered = {}\nkeep = ['ZIPNET_ROUND_PERIOD']", 10_000, 10_000),
+        (short, "metered = {}\nreplace = true", 25_000, 19_000),
+    ] {
+        let scenario = scenario(topology, keys).expect("the scenario is valid");
+        assert_eq!(scenario.timeout_for_rounds(written).millis(), timeout_ms, "{keys}");
+        assert_eq!(scenario.gap_between_rounds(written).millis(), gap_ms, "{keys}");
     }
 }
 

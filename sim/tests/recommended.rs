@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ADVERTISE, ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, LISTEN, METRICS, SECRET,
@@ -16,6 +15,7 @@ use zipnet_facts::variable::{
 use zipnet_node::descriptor::Descriptor;
 use zipnet_scenarios::node::Role;
 use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId};
+use zipnet_sim_engine::site::round_params;
 use zipnet_sim_world::random::Random;
 
 use crate::folder::Folder;
@@ -50,14 +50,36 @@ fn archives_are_simulated_as_they_are_created() {
     );
 }
 
+#[test]
+fn a_metered_group_is_simulated_as_the_start_procedure_creates_it() {
+    let flags = "--layout coded --metered 60 --send-delay 1";
+    assert!(include_str!("../../docs/procedures/start-an-instance.md").contains(flags));
+
+    for clients in [5, 12, 50] {
+        compare_with(&format!("servers = 3\naggregators = 1\nclients = {clients}"), "metered = {}", flags);
+    }
+}
+
+#[test]
+fn create_names_one_participant_floor() {
+    let cast = cast("servers = 3\naggregators = 1\nclients = 8", "");
+    let summary = RealDeployment::create(&cast, "").summary;
+
+    for text in
+        ["floors        7 participants", "at least 7 of the 8", "7 of 8 members", "min_participants 4"]
+    {
+        assert!(summary.contains(text), "{text} is not in {summary}");
+    }
+}
+
 fn compare(topology: &str) {
-    let text = format!(
-        "schema = 1\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n\
-         [topology]\n{topology}\n[recommended]"
-    );
-    let scenario = zipnet_scenarios::read("", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
-    let cast = Cast::new(&scenario, Random::new(1));
-    let real = RealDeployment::create(&cast);
+    compare_with(topology, "", "");
+}
+
+/// `keys` are those of `[recommended]`, and `flags` those of the command.
+fn compare_with(topology: &str, keys: &str, flags: &str) {
+    let cast = cast(topology, keys);
+    let real = RealDeployment::create(&cast, flags);
 
     for (node, member) in cast.all() {
         let simulated = comparable(simulated_settings(&cast, node), &BTreeMap::new());
@@ -66,9 +88,18 @@ fn compare(topology: &str) {
     }
 }
 
+fn cast(topology: &str, keys: &str) -> Cast {
+    let text = format!(
+        "schema = 1\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n\
+         [topology]\n{topology}\n[recommended]\n{keys}"
+    );
+    let scenario = zipnet_scenarios::read("", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
+    Cast::new(&scenario, Random::new(1))
+}
+
 fn simulated_settings(cast: &Cast, node: NodeId) -> Settings {
     let mut settings = cast.variables(node, &Hint::Default, &address);
-    let files = cast.files(node, &settings, RoundParams::DEFAULT, &address);
+    let files = cast.files(node, &settings, round_params(cast.deployment(node)), &address);
     settings.extend(files.into_iter().map(|(variable, text)| (variable.to_owned(), text)));
     settings
 }
@@ -85,17 +116,23 @@ struct RealDeployment {
     folders: BTreeMap<NodeId, PathBuf>,
     /// The simulated peer id for each real one.
     simulated_ids: BTreeMap<String, String>,
+    /// What `create` has printed.
+    summary: String,
 }
 
 impl RealDeployment {
-    fn create(cast: &Cast) -> Self {
-        let mut real =
-            Self { root: Folder::temporary(), folders: BTreeMap::new(), simulated_ids: BTreeMap::new() };
+    fn create(cast: &Cast, flags: &str) -> Self {
+        let mut real = Self {
+            root: Folder::temporary(),
+            folders: BTreeMap::new(),
+            simulated_ids: BTreeMap::new(),
+            summary: String::new(),
+        };
         let (archives, nodes): (Vec<_>, Vec<_>) = (0..cast.len()).partition(|node| cast.is_archive(*node));
         let requests = Vec::from_iter(nodes.iter().map(|node| real.request(cast, *node))).join(" ");
 
         let majority = cast.of_role(0, Role::Server).count() / 2 + 1;
-        real.run(&format!("create server-1 {requests} --min-operators {majority}"));
+        real.summary = real.run(&format!("create server-1 {requests} --min-operators {majority} {flags}"));
         for archive in archives {
             let before = real.folders_in("server-1");
             real.run(&format!("add server-1 archive https://{}.invalid", cast.name(archive)));

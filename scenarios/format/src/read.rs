@@ -11,7 +11,7 @@ use crate::choice::{Choice, EXAMPLE};
 use crate::diagnostic::{Diagnostic, Kind};
 use crate::floors::Floors;
 use crate::reader::{Place, Reader};
-use crate::runbook::RUNBOOKS;
+use crate::runbook::{FORMER_PAGE, RUNBOOKS};
 use crate::scenario::{
     Amount, Canary, Control, Deployment, Expect, Expectation, FORMAT, Fault, Generated, Limits, Network,
     Scenario, Step, StepId, Strict, Threshold, Workload,
@@ -73,6 +73,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let choices = choices(&mut body);
     let limits = one_or_defaults(&mut body, "limits", limits);
     let mut deployments = topology::deployments(&mut body);
+    let recommended = one(&mut body, "recommended", recommended::Table::read);
+    if let Some(Some(table)) = &recommended {
+        table.size_rounds(deployments.as_deref_mut().unwrap_or_default());
+    }
     let layout = one(&mut body, "override", |body| body.take("layout", None));
     if let Some(Some(layout)) = layout {
         deployments.iter_mut().flatten().for_each(|deployment| deployment.params.layout = layout);
@@ -80,7 +84,6 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
     let hardened =
         one(&mut body, "hardened", |body| hardened(body, deployments.as_deref().unwrap_or_default()));
-    let recommended = one(&mut body, "recommended", recommended::Table::read);
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -281,6 +284,7 @@ fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Opt
     let name = String::read(body.reader, value)?;
     let Some((_, least)) = RUNBOOKS.iter().find(|(known, _)| *known == name) else {
         let known = RUNBOOKS.iter().map(|(known, _)| *known).filter(|known| known.starts_with("procedures/"));
+        let known = known.filter(|known| *known != FORMER_PAGE);
         body.reader.unknown(Kind::UnknownWord, value.span(), "the name of a procedure page", &name, known);
         return None;
     };

@@ -3,13 +3,24 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_facts::variable::{self, MAX_ABSENT, MIN_PARTICIPANTS, MIN_SERVERS, Weakens};
+use zipnet_facts::variable::{
+    self, MAX_ABSENT, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_PERIOD, SEND_DELAY, Weakens,
+};
 use zipnet_facts::{VARIABLES, Variable};
 
 use crate::env::{Env, Setting};
 use crate::node::Role;
+use crate::params::Params;
 use crate::scenario::{Deployment, Floors, Scenario};
 use crate::value::Span;
+use crate::words::Layout;
+
+// What the start procedure's `--layout coded --metered 60 --send-delay 1` gives a group with three servers.
+// `sim/tests/recommended.rs` compares these values with those of the real command.
+const METERED_PERIOD: &str = "7.5s";
+const METERED_SEND_DELAY: &str = "1";
+/// Six slots stand for coded rows of 3 bytes. A step that changes the slots thus changes the rows too.
+const METERED_SLOTS: u64 = 6;
 
 /// The table `[recommended]`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +29,21 @@ pub struct Recommended {
     pub keep: BTreeSet<&'static str>,
     /// If set, clients send like `zipnet join` with this `--within`. A `publish` keeps the arguments that it has.
     pub send_as_join: Option<Span>,
+    /// Whether the instance has the small coded vector, the period and the send delay that are recommended to a group.
+    pub metered: bool,
+}
+
+/// The round period that a file sets, and the one that its servers get.
+struct ReplacedPeriod {
+    written_ms: u64,
+    deployed_ms: u64,
+}
+
+/// The round parameters of a metered deployment. Sizes that the file has changed stay as they are.
+pub(crate) fn metered_params(written: Params) -> Params {
+    let coded = Params { layout: Layout::Coded, ..written };
+    let has_default_sizes = coded == Params { layout: Layout::Coded, ..Params::DEFAULT };
+    if has_default_sizes { Params { num_slots: METERED_SLOTS, ..coded } } else { coded }
 }
 
 impl Scenario {
@@ -64,6 +90,41 @@ impl Scenario {
         floors
     }
 
+    /// The timeout of a step's wait for rounds. It allows as many periods as the file does, even if `metered` has
+    /// replaced the file's period.
+    #[must_use]
+    pub fn timeout_for_rounds(&self, written: Span) -> Span {
+        let Some(periods) = self.replaced_period() else { return written };
+        let scaled = written.millis().saturating_mul(periods.deployed_ms).checked_div(periods.written_ms);
+        scaled.and_then(Span::from_millis).unwrap_or(Span::MAX)
+    }
+
+    /// The longest allowed gap between rounds. A gap includes the waits for the round that fails and for the next
+    /// one, so it grows by twice as much as a period that `metered` has replaced.
+    #[must_use]
+    pub fn gap_between_rounds(&self, written: Span) -> Span {
+        let Some(periods) = self.replaced_period() else { return written };
+        let growth_ms = periods.deployed_ms.saturating_sub(periods.written_ms).saturating_mul(2);
+        Span::from_millis(written.millis().saturating_add(growth_ms)).unwrap_or(Span::MAX)
+    }
+
+    fn replaced_period(&self) -> Option<ReplacedPeriod> {
+        if !self.is_metered() {
+            return None;
+        }
+        let period_ms = |deployment: &Deployment| {
+            let env = deployment.env_of(Role::Server);
+            Span::parse(env.get(ROUND_PERIOD)?).ok().map(Span::millis)
+        };
+        let written_ms = period_ms(self.main())?;
+        let deployed_ms = period_ms(&self.deployed(self.main()))?;
+        Some(ReplacedPeriod { written_ms, deployed_ms })
+    }
+
+    fn is_metered(&self) -> bool {
+        self.recommended.as_ref().is_some_and(|recommended| recommended.metered)
+    }
+
     /// Whether the client with this number is on a recommended deployment's first allow-list.
     #[must_use]
     pub fn lists_client(&self, deployment: &Deployment, number: u32) -> bool {
@@ -100,6 +161,12 @@ impl Scenario {
     }
 
     fn recommended_value(&self, deployment: &Deployment, variable: &Variable) -> Option<String> {
+        match variable.name {
+            ROUND_PERIOD if self.is_metered() => return Some(METERED_PERIOD.to_owned()),
+            SEND_DELAY if self.is_metered() => return Some(METERED_SEND_DELAY.to_owned()),
+            _ => {}
+        }
+
         let listed = self.listed(deployment);
         // As with `zipnet deployment create --max-absent`, the fixed floor leaves room for the absent clients.
         if variable.name == MIN_PARTICIPANTS

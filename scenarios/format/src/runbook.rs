@@ -1,5 +1,8 @@
 //! The values of `runbook`, and how many servers each procedure needs.
 
+/// A page that has become part of `procedures/start-an-instance`. Files may name it, but it is never suggested.
+pub(crate) const FORMER_PAGE: &str = "procedures/start-with-independent-operators";
+
 /// A procedure: its name and the least number of servers with which it can be carried out.
 pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     // Older names, which existing scenario files still use.
@@ -27,9 +30,9 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("operating#whom-the-aggregator-believes", 3),
     ("operating#replacing-the-aggregator", 3),
     ("operating#a-server-that-is-dead-for-good", 3),
+    (FORMER_PAGE, 3),
     // The pages in docs/procedures.
     ("procedures/start-an-instance", 3),
-    ("procedures/start-with-independent-operators", 3),
     ("procedures/restart-a-server", 3),
     ("procedures/add-a-server", 4),
     ("procedures/remove-a-server", 3),

@@ -88,6 +88,7 @@ fn schema() -> Json {
                 ("keep", variable_names(), false),
                 ("replace", bool::shape().schema(), false),
                 ("send_as_join", object(&[("within", Span::shape().schema(), false)]), false),
+                ("metered", object(&[]), false),
             ]),
             "override": object(&[("layout", Layout::shape().schema(), true)]),
             "mutant": object(&[("number", integer(1, u64::MAX), true)]),

@@ -144,6 +144,7 @@ fn written(scenario: &Scenario) -> String {
             "send_as_join",
             recommended.send_as_join.write().map(|time| format!("{{ within = {time} }}")),
         );
+        page.key("metered", recommended.metered.then(|| "{}".to_owned()));
     }
 
     if scenario.layout.is_some() {

@@ -9,8 +9,10 @@ use super::topology::variable_names;
 use crate::body::Body;
 use crate::diagnostic::Kind;
 use crate::node::Role;
-use crate::scenario::Scenario;
+use crate::recommended::metered_params;
+use crate::scenario::{Deployment, Scenario};
 use crate::value::Span;
+use crate::words::Layout;
 
 /// The table as it is written.
 pub(super) struct Table {
@@ -18,20 +20,42 @@ pub(super) struct Table {
     /// Whether weaker values are replaced. Otherwise they are errors.
     replace: bool,
     send_as_join: Option<Span>,
+    metered: bool,
 }
 
 impl Table {
     pub(super) fn read(body: &mut Body<'_, '_, '_>) -> Option<Self> {
         let (keep, replace) = (variable_names(body, "keep"), body.take("replace", Some("false")));
         let send_as_join = one(body, "send_as_join", join_deadline);
-        Some(Self { keep: keep?, replace: replace?, send_as_join: send_as_join? })
+        let metered = one(body, "metered", |_| Some(()));
+        Some(Self {
+            keep: keep?,
+            replace: replace?,
+            send_as_join: send_as_join?,
+            metered: metered?.is_some(),
+        })
+    }
+
+    /// Sets the round parameters. Workloads and steps are checked against them, so this precedes their reading.
+    pub(super) fn size_rounds(&self, deployments: &mut [Deployment]) {
+        if self.metered {
+            for deployment in deployments {
+                deployment.params = metered_params(deployment.params);
+            }
+        }
     }
 
     /// Selects the configuration. `root` is the whole file.
     pub(super) fn apply(&self, scenario: &mut Scenario, root: &mut Body<'_, '_, '_>) {
         let (span, asks_for_compact) = (root.key_span("recommended"), scenario.network.compact_records);
         scenario.recommend(&self.keep);
-        scenario.recommended.get_or_insert_default().send_as_join = self.send_as_join;
+        let recommended = scenario.recommended.get_or_insert_default();
+        recommended.send_as_join = self.send_as_join;
+        recommended.metered = self.metered;
+        if self.metered {
+            scenario.layout.get_or_insert(Layout::Coded);
+        }
+
         if let Some(few) =
             scenario.deployments.iter().map(|deployment| scenario.listed(deployment)).find(|count| *count < 2)
         {

@@ -39,6 +39,11 @@ pub(super) struct SelectFlags {
     /// They expire after an hour, or at a suspension. Other commands take the PATH send-as-join:FILE.
     #[arg(long)]
     send_as_join: bool,
+    /// Like --recommended, with the small coded vector and the slower rounds that are recommended to a group.
+    ///
+    /// Other commands take the PATH metered:FILE.
+    #[arg(long)]
+    metered: bool,
     /// Use only a descriptor, low floors, named aggregators and allow-lists.
     ///
     /// Other commands take the PATH hardened:FILE.
@@ -142,6 +147,7 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         strict: flags.strict,
         recommended: flags.recommended,
         send_as_join: flags.send_as_join,
+        metered: flags.metered,
         hardened: flags.hardened,
         layout: flags.layout,
         no_defect: false,

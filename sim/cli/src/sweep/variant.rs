@@ -14,6 +14,7 @@ const STRICT: &str = "strict";
 const NO_DEFECT: &str = "no-defect";
 const RECOMMENDED: &str = "recommended";
 const SEND_AS_JOIN: &str = "send-as-join";
+const METERED: &str = "metered";
 const HARDENED: &str = "hardened";
 const MUTANT: &str = "mutant-";
 const HARDENED_TABLE: &str = "[hardened]";
@@ -24,6 +25,7 @@ pub(crate) struct Variant {
     pub(crate) strict: bool,
     pub(crate) recommended: bool,
     pub(crate) send_as_join: bool,
+    pub(crate) metered: bool,
     pub(crate) hardened: bool,
     pub(crate) layout: Option<Layout>,
     /// A canary runs like any other scenario, and its defect is never planted.
@@ -43,6 +45,7 @@ impl Variant {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
                 None if prefix == RECOMMENDED => variant.recommended = true,
                 None if prefix == SEND_AS_JOIN => variant.send_as_join = true,
+                None if prefix == METERED => variant.metered = true,
                 None if prefix == HARDENED => variant.hardened = true,
                 None if prefix == STRICT => variant.strict = true,
                 None if prefix == NO_DEFECT => variant.no_defect = true,
@@ -66,6 +69,7 @@ impl Variant {
             strict: self.strict || own.strict,
             recommended: self.recommended || own.recommended,
             send_as_join: self.send_as_join || own.send_as_join,
+            metered: self.metered || own.metered,
             hardened: self.hardened || own.hardened,
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
@@ -100,13 +104,17 @@ impl Variant {
 
     /// The names of the selected configurations.
     fn configurations(self) -> impl Iterator<Item = &'static str> {
-        let all =
-            [(self.recommended, RECOMMENDED), (self.send_as_join, SEND_AS_JOIN), (self.hardened, HARDENED)];
+        let all = [
+            (self.recommended, RECOMMENDED),
+            (self.send_as_join, SEND_AS_JOIN),
+            (self.metered, METERED),
+            (self.hardened, HARDENED),
+        ];
         all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
     }
 
     pub(crate) const fn is_recommended(self) -> bool {
-        self.recommended || self.send_as_join
+        self.recommended || self.send_as_join || self.metered
     }
 
     /// The path that selects a file which was derived from this variant's text.
@@ -130,6 +138,12 @@ impl Variant {
             && scenario.recommended.is_some_and(|table| table.send_as_join.is_none())
         {
             text = format!("{text}\n[{RECOMMENDED}.send_as_join]\n");
+        }
+        if self.metered
+            && let Ok(scenario) = zipnet_scenarios_format::read_recorded("", &text)
+            && scenario.recommended.is_some_and(|table| !table.metered)
+        {
+            text = format!("{text}\n[{RECOMMENDED}.{METERED}]\n");
         }
         if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
             text = format!("{text}\n{HARDENED_TABLE}\n");
@@ -159,6 +173,7 @@ mod tests {
         strict: false,
         recommended: false,
         send_as_join: false,
+        metered: false,
         hardened: false,
         layout: Some(Layout::Coded),
         no_defect: false,
@@ -176,6 +191,7 @@ mod tests {
             ("recommended:strict:a.toml", "strict:recommended:coded:a.toml"),
             ("mixed:rollback:hardened:a.toml", "hardened:coded:mixed:a.toml"),
             ("send-as-join:strict:a.toml", "strict:send-as-join:coded:a.toml"),
+            ("metered:send-as-join:a.toml", "send-as-join:metered:coded:a.toml"),
             ("recommended:mutant-7:a.toml", "mutant-7:recommended:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {

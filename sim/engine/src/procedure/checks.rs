@@ -125,7 +125,8 @@ impl Checks {
             Check::NoRoundFinalized {} => looking_back(run, rounds::none_finalized(cluster, mark))?,
             Check::RoundNumbersContinue {} => looking_back(run, rounds::numbers_continue(cluster, mark))?,
             Check::RoundsWentOn { since: StepId(since), gap } => {
-                looking_back(run, rounds::went_on(cluster, run.progress.first_start_of(since), *gap))?
+                let gap = run.scenario().gap_between_rounds(*gap);
+                looking_back(run, rounds::went_on(cluster, run.progress.first_start_of(since), gap))?
             }
 
             Check::LogEvent { event, at_least, since, .. } => {

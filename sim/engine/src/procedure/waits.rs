@@ -103,7 +103,9 @@ async fn wait_until_met<S: Site>(
     wait: &Wait,
 ) -> StepResult {
     let line = until.place.line;
-    let deadline = run.now().after(until.within.duration());
+    let awaits_rounds = matches!(until.condition, Condition::RoundsFinalized { .. });
+    let within = if awaits_rounds { run.scenario().timeout_for_rounds(until.within) } else { until.within };
+    let deadline = run.now().after(within.duration());
     let from_step_start = wait.counted_from(run.progress.step_start());
     let too_early = || format!("{} came before the last action of the step {}", wait.goal(), step.id);
 
@@ -124,7 +126,7 @@ async fn wait_until_met<S: Site>(
         }
 
         if run.now() >= deadline {
-            let mut stall = run.conditions().explain_timeout(wait, until.within).await;
+            let mut stall = run.conditions().explain_timeout(wait, within).await;
             if was_met_earlier {
                 stall.detail.push_str(&format!("\nnote: {}; wait for it in a step of its own", too_early()));
             }
