@@ -41,6 +41,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::CONVERSATION, 1, "prod/tests/fixtures/conversation-1"),
     (formats::CONVERSATION, 2, "prod/tests/fixtures/conversation-2"),
     (formats::CONVERSATION, 2, "prod/tests/fixtures/conversation-2-open-gap"),
+    (formats::OFFER, 1, "prod/tests/fixtures/offer-1.toml"),
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/deployment-1"),
     (formats::DEPLOYMENT, 2, "prod/tests/fixtures/deployment-2"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),

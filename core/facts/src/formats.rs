@@ -76,6 +76,8 @@ pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
 /// The messages that `zipnet join` keeps.
 pub const CONVERSATION: Format<'static> = Format::new("conversation", 2).reads_from(1);
+/// The description that a node offers to its peers.
+pub const OFFER: Format<'static> = Format::new("offer", 1);
 /// Scenario files.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
@@ -104,6 +106,7 @@ pub const STORED: &[Format<'static>] = &[
     HISTORY,
     DEPLOYMENT,
     CONVERSATION,
+    OFFER,
 ];
 /// What only the simulator stores.
 pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];

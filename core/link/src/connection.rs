@@ -2,7 +2,7 @@
 //!
 //! A [`transport`] carries [`frame`]s. [`admit`] decides whether a connection becomes a link, with the [`attestation`]
 //! that the owner supplies. [`limits`], [`allowance`] and [`rate_limit`] bound what peers can use, and
-//! [`gossip`] finds their addresses.
+//! [`gossip`] finds their addresses. An [`offer`] tells them which description an operator has applied.
 
 pub mod admit;
 pub mod allowance;
@@ -11,5 +11,6 @@ pub mod download;
 pub mod frame;
 pub mod gossip;
 pub mod limits;
+pub mod offer;
 pub mod rate_limit;
 pub mod transport;

@@ -33,6 +33,7 @@ use crate::config::descriptor::history_text;
 use crate::connection::admit::edition::Older;
 use crate::connection::download::{CHUNK_BYTES_MAX, Chunk, NAME_LEN_MAX, Range};
 use crate::connection::frame::HISTORY_LEN_MAX;
+use crate::connection::offer::{Offer, PeerOffer};
 use crate::status::{Nodes, View};
 
 /// A request to a node.
@@ -61,6 +62,17 @@ pub enum Control {
     JudgeBy { gate: Arc<dyn Gate>, reply: oneshot::Sender<Result<(), NotTaken>> },
     Download { range: Range, reply: oneshot::Sender<Downloaded> },
     History(String),
+    Offer(Option<Offer>),
+    Offers(oneshot::Sender<KnownOffers>),
+}
+
+/// The answer to [`Handle::offers`].
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct KnownOffers {
+    /// What the node itself offers.
+    pub own: Option<Offer>,
+    /// What its peers have sent. None of it is verified.
+    pub peers: BTreeMap<PeerId, PeerOffer>,
 }
 
 /// The answer to [`Handle::download`].
@@ -378,6 +390,16 @@ impl Handle {
         let text = history_text(history);
         let fits = text.len() <= HISTORY_LEN_MAX;
         fits.then(|| self.send(Control::History(text))).is_some()
+    }
+
+    /// Replaces what a server or an aggregator tells its listed peers about its operator's description.
+    pub fn offer(&self, offer: Option<Offer>) {
+        self.send(Control::Offer(offer));
+    }
+
+    /// This node's offer and those of its peers. `None` if the node has ended.
+    pub async fn offers(&self) -> Option<KnownOffers> {
+        self.ask(Control::Offers).await
     }
 
     /// Requests a part of a file from the archive of the aggregator in use. It waits for as long as no aggregator or

@@ -11,6 +11,7 @@
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
+//! - `offers`: the descriptions that the peers' operators have applied
 //! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
 
 mod alarm;
@@ -28,6 +29,7 @@ mod invariants;
 mod last_seen;
 mod links;
 mod lists;
+mod offers;
 mod peers;
 mod readers;
 mod records;
@@ -65,6 +67,7 @@ use self::inbox::{Inbox, LoopEvent};
 use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
+use self::offers::Offers;
 use self::records::LastForms;
 pub use self::start::{RESEND, Startup};
 pub use self::written::Written;
@@ -77,7 +80,7 @@ use crate::connection::gossip::book::PeerBook;
 use crate::connection::gossip::{self, FailureDetector};
 use crate::connection::rate_limit::RateLimiter;
 use crate::connection::transport::{Address, LinkError};
-use crate::control::{Control, Controls, Exit, NoTransfer};
+use crate::control::{Control, Controls, Exit, KnownOffers, NoTransfer};
 use crate::endpoint::driver::Driver;
 use crate::event::Event;
 use crate::host::{Conn, Files, Host, with_files};
@@ -167,6 +170,7 @@ pub struct Endpoint<H: Host> {
     /// `None` without a descriptor.
     statements: Option<Statements>,
     downloads: Downloads,
+    offers: Offers,
 
     /// The history of stalled rounds.
     pub stalls: Stalls,
@@ -369,6 +373,10 @@ impl<H: Host> Endpoint<H> {
             }
             Control::Download { range, reply } => self.download(driver, range, reply),
             Control::History(text) => self.send_history(text),
+            Control::Offer(offer) => self.offers.set_own(offer),
+            Control::Offers(reply) => {
+                drop(reply.send(KnownOffers { own: self.own_offer(), peers: self.peer_offers() }));
+            }
             // The rest are requests that this role does not serve.
             Control::Nodes(reply) => drop(reply.send(Nodes { nodes: Vec::new(), complete: true })),
             Control::Transfer { reply, .. } => _ = reply.send(Err(NoTransfer::NotLeader(None))),
@@ -461,6 +469,7 @@ impl<H: Host> Endpoint<H> {
         self.review_counterparts(driver, now);
         self.review_members(driver, now);
         self.promote_connections(driver);
+        self.review_offers(driver, now);
         driver.save(self);
         self.save_addresses(now);
         self.retry_saving_statements();

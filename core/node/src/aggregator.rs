@@ -421,6 +421,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
 }
 
 impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
+    fn offer_peers(&self, node: &Node<W, C>) -> BTreeMap<PeerId, Role> {
+        node.stated_servers().map(|server| (server, Role::Server)).collect()
+    }
+
     fn dial_targets(&self, node: &Node<W, C>) -> DialTargets {
         DialTargets { servers: true, expired: !node.has_trusted_server(self), aggregators: false }
     }

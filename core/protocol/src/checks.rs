@@ -189,6 +189,10 @@ pub enum Check {
     LiveQueued,
     /// An archive still confirms its provisional records after a restart.
     ProvisionalResumed,
+    /// A server offers its operator's description only to the peers that it lists.
+    OffersListed,
+    /// A node takes a description only from a server.
+    OffersFromServers,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

@@ -1,6 +1,7 @@
 //! The admin socket: HTTP over a Unix socket in the state folder, which only the node's user can open.
 //!
-//! It serves the pages of [`crate::observation`], `/counts`, `/started` and, on a server, `/refused` and `/parts/<round>`.
+//! It serves the pages of [`crate::observation`], `/counts`, `/started`, `/offers` and, on a server, `/refused` and
+//! `/parts/<round>`.
 //! `POST` requests control the node: `/stop`, `/retire[?force=true]`, `/retire/<peer id>`, `/leave[?force=true]`,
 //! `/transfer-leadership[/<peer id>]`, `/approve/<peer id>`, `/refuse/<client>`, `/unrefuse/<client>` and, on a client,
 //! `/publish`. [`ask`] is the client side, and `curl --unix-socket` works too.
@@ -43,8 +44,8 @@ use zipnet_world::network::DEAD_AFTER;
 pub use self::publishing::{PENDING, Published};
 pub use self::started::Started;
 use crate::observation::{self, Observed, gone, json, pages};
-use crate::parts;
 use crate::refusals::Refusals;
+use crate::{offers, parts};
 
 mod counts;
 mod publishing;
@@ -170,7 +171,11 @@ pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
             }),
         )
         .with_state(state);
-    publishing::routes(observed.handle.clone()).merge(orders).merge(pages().with_state(observed))
+    let offers = offers::route(observed.handle.clone());
+    publishing::routes(observed.handle.clone())
+        .merge(orders)
+        .merge(offers)
+        .merge(pages().with_state(observed))
 }
 
 async fn stop(State(state): State<AdminState>) -> Response {

@@ -26,6 +26,7 @@ pub mod flags;
 pub mod journal;
 pub mod lines;
 pub mod observation;
+mod offers;
 mod parts;
 pub mod process;
 pub mod refusals;

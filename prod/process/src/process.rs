@@ -35,6 +35,7 @@ use crate::admin::{Listening, Started};
 use crate::allow_list::{List, Source};
 use crate::journal::Journal;
 use crate::observation::{self, Observed, pages};
+use crate::offers;
 use crate::refusals::Refusals;
 use crate::settings::Settings;
 use crate::{admin, allow_list, core_dumps, flags, terminal};
@@ -328,6 +329,9 @@ async fn serve(
         drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
     }
     watch_allow_lists(&config, server_list, &observed, journal);
+    if let Some(path) = offers::file_of(&config) {
+        drop(tokio::spawn(offers::watch(path, handle.clone(), warn_in(journal.clone()))));
+    }
     if let Some((criteria, fact)) = criteria {
         journal.tell(fact);
         let lines = journal.clone();

@@ -58,6 +58,13 @@ fn a_description_and_a_request_of_format_1_are_read_whole() {
 }
 
 #[test]
+fn an_offer_of_format_1_is_read_whole() {
+    let offer = zipnet_link::connection::offer::Offer::parse(&text("offer-1.toml")).unwrap();
+    assert_eq!(offer.text(), text("offer-1.toml"));
+    assert_eq!(offer.description, Some(text("deployment-2/deployment.toml")));
+}
+
+#[test]
 fn a_description_of_format_2_is_read_whole() {
     let folder = copy("deployment-2");
     output("zipnet", &["deployment", "apply", &folder.path().display().to_string()]);

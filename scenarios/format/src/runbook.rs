@@ -51,6 +51,7 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("procedures/run-an-open-deployment", 3),
     ("procedures/refuse-a-client", 3),
     ("procedures/find-a-disruptor", 3),
+    ("procedures/give-a-member-a-new-key", 3),
     ("procedures/replace-the-aggregator", 3),
     ("procedures/add-a-standby-aggregator", 3),
     ("procedures/add-a-relay", 3),

@@ -15,6 +15,7 @@
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `series`: attacks on the repeats of a coded instance
 //! - `relay`: false sums
+//! - `offers`: descriptions that no operator has applied
 //! - `censor`: selective message omission
 //! - `quote_replay`: replay of attestation evidence
 //! - `stranger`: unregistered peers, and a server that sends arbitrary messages
@@ -51,6 +52,7 @@ mod forged_rounds;
 mod forger;
 mod hosts;
 mod mutation;
+mod offers;
 mod overheard;
 mod parts;
 mod public_replay;
@@ -400,12 +402,14 @@ impl Tap for Liar {
         self.recorded.sent(channel, &message);
         let old_frame = self.with(|shared| shared.replayer.old_frame(channel, &message));
         let echo = self.with(|shared| shared.replayer.echo(to, channel, &message));
+        let offer =
+            if self.deviation() == Deviation::ForgeOffers { offers::forged(channel, &message) } else { None };
         let mut said = Vec::from_iter(self.with(|shared| shared.forges(to, channel, &message)));
         let is_replaced = !said.is_empty() && forger::may_replace(channel, &message);
         if !is_replaced && !self.with(|shared| shared.loses(to, channel, &message)) {
             said.extend(self.says(to, channel, message));
         }
-        said.extend(echo.into_iter().chain(old_frame));
+        said.extend(echo.into_iter().chain(old_frame).chain(offer));
         said.extend(self.with(|shared| shared.replayer.says(channel)));
         said
     }

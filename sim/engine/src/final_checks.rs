@@ -4,6 +4,8 @@
 //! 2. `lasting_causes`: no node keeps reporting a stall cause.
 //! 3. [`leftovers`]: the procedure has left nothing behind. `declarations` applies the `leaves` of `[strict]` to that.
 //! 4. The procedure has omitted nothing, and no `lasting_notes` ask for action. This fails only a complete scenario.
+//!
+//! The check of `offers` is about the nodes and not the procedure, so it fails any scenario.
 
 use zipnet_reports_format::{Class, Verdict};
 use zipnet_scenarios_format::words::Word as _;
@@ -17,6 +19,7 @@ mod declarations;
 mod delivery;
 mod lasting_causes;
 mod lasting_notes;
+mod offers;
 mod timeout;
 
 /// The name of the check for what a procedure leaves behind.
@@ -34,6 +37,9 @@ pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     // The check of delivery adds messages of its own.
     let losses = delivery::losses(run.cluster.observed().totals(), &declared);
     let delivers = delivery::check(run).await?;
+    if delivers {
+        offers::check(run).await?;
+    }
     // Without rounds, nearly every node has a cause.
     let causes = if delivers { lasting_causes::find(run, &declared).await? } else { StallCauses::new() };
     let mut omissions = if delivers { lasting_notes::find(run, &declared).await? } else { Vec::new() };

@@ -336,6 +336,16 @@ pub trait Site {
     /// The status of a node. None if it does not respond.
     async fn status(&self, node: NodeId) -> Option<Status>;
 
+    /// A description that one of these running nodes should never have got. `None` also if the nodes make no offers.
+    async fn find_forbidden_offer(&self, _honest: &[NodeId]) -> Option<String> {
+        None
+    }
+
+    /// How the notes of these running nodes differ from what their operators have applied.
+    async fn find_wrong_offer_note(&self, _honest: &[NodeId]) -> Option<String> {
+        None
+    }
+
     /// Whether a node reports that it is ready, and the accompanying text.
     ///
     /// # Errors

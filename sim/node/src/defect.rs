@@ -125,6 +125,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::TermsBounded, "zipnet-canary:terms-bounded"),
     (Check::LiveQueued, "zipnet-canary:live-queued"),
     (Check::ProvisionalResumed, "zipnet-canary:provisional-resumed"),
+    (Check::OffersListed, "zipnet-canary:offers-listed"),
+    (Check::OffersFromServers, "zipnet-canary:offers-from-servers"),
 ];
 
 /// The engine reads the host's wall clock.

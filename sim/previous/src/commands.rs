@@ -67,7 +67,7 @@ pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World)
             assert!(fits, "the previous release sends only shorter histories");
         }
         // Its view is of another type.
-        Control::View(_) => {}
+        Control::View(_) | Control::Offer(_) | Control::Offers(_) => {}
         other => panic!("an old node cannot be sent {other:?}"),
     }
     Some(())

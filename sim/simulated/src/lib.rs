@@ -31,6 +31,7 @@ mod answers;
 mod archive;
 mod checkpoints;
 mod collector;
+mod descriptions;
 mod expanding;
 mod history;
 mod impostor;

@@ -36,6 +36,7 @@ use crate::activity::Activity;
 use crate::answers::Answers;
 use crate::archive::Archive;
 use crate::collector::Collector;
+use crate::descriptions::Descriptions;
 use crate::late_signatures::LateSignatures;
 use crate::paths;
 use crate::previous::{self, Release};
@@ -87,6 +88,7 @@ pub(crate) struct Machines {
     pub(crate) cast: Cast,
     pub(crate) tuning: Tuning,
     pub(crate) sizes: Sizes,
+    pub(crate) descriptions: Descriptions,
     pub(crate) machines: Vec<Machine>,
     /// What they run on, if they run in TDX guests.
     pub(crate) platforms: Option<Platforms>,
@@ -199,6 +201,7 @@ impl Machines {
             cast,
             tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
             sizes,
+            descriptions: Descriptions::default(),
             machines,
             planted: Planted::default(),
             gauged_at: Time::default(),

@@ -475,6 +475,7 @@ impl Site for Machines {
     }
 
     fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
+        self.apply_description(node, &clients | &self.cast().pending_clients(node));
         if let Some(handle) = &self.get(node).handle {
             self.collector.look(node, self.simulation.now(), Seen::AllowsClients(&clients));
             handle.list_clients(ClientList { counted: clients, pending: self.cast().pending_clients(node) });
@@ -483,6 +484,7 @@ impl Site for Machines {
     }
 
     fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop> {
+        self.descriptions.record_servers(node, servers.clone());
         if let Some(handle) = &self.get(node).handle {
             self.collector.look(node, self.simulation.now(), Seen::AllowsServers(&servers));
             handle.allow_servers(servers);
@@ -520,6 +522,14 @@ impl Site for Machines {
             return SimRuntime::timeout(VIEW_WAIT, previous.status()).await.ok()?;
         }
         self.view(node, VIEW_WAIT).await.as_ref().map(Status::of)
+    }
+
+    async fn find_forbidden_offer(&self, honest: &[NodeId]) -> Option<String> {
+        self.forbidden_offer(honest).await
+    }
+
+    async fn find_wrong_offer_note(&self, honest: &[NodeId]) -> Option<String> {
+        self.wrong_offer_note(honest).await
     }
 
     async fn readiness(&self, node: NodeId) -> Result<(bool, String), String> {

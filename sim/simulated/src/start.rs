@@ -147,6 +147,9 @@ impl Machines {
         {
             self.collector.look(node, now, Seen::Read(&Read::KeepsRounds(rounds)));
         }
+        if let Ok((config, _)) = &configured {
+            self.descriptions.record_start(node, config);
+        }
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
         if !machine.refused.is_empty() {
             handle.refuse(machine.refused.clone());
@@ -182,6 +185,7 @@ impl Machines {
                 exit
             }
         }));
+        self.give_offer(node);
         Started { group, liar }
     }
 

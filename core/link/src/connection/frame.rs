@@ -17,7 +17,7 @@
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //! | compact-records-wanted, relay-wanted, relay-offered, lists, statement-digests | | | | | | read |
-//! | abridged-wanted, archive-offered, chunk-wanted, history, shortage | | | | | | read |
+//! | abridged-wanted, archive-offered, chunk-wanted, history, shortage, offer | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
 //! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
@@ -42,6 +42,7 @@ pub use zipnet_facts::{Farewell, Refusal};
 use crate::committee::consensus::MEMBERS_MAX;
 use crate::connection::download::{CHUNK_BYTES_MAX, NAME_LEN_MAX, Range};
 use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
+use crate::connection::offer::Offer;
 use crate::connection::transport::{ADDRESS_LEN_MAX, Address, LinkVersion};
 
 /// The most quotes in one request.
@@ -167,6 +168,9 @@ pub enum Frame {
     /// From a server to an aggregator, and from there to clients: rounds wait for clients, or no longer do. Only on
     /// `zipnet/2`.
     Shortage(Option<Shortage>),
+    /// Between servers and aggregators: what the sender's operator has applied, or that it no longer says. Only on
+    /// `zipnet/2`.
+    Offer(Option<Offer>),
 }
 
 /// The longest history in a frame.
@@ -343,6 +347,7 @@ const ARCHIVE_OFFERED: u8 = 25;
 const CHUNK_WANTED: u8 = 26;
 const HISTORY: u8 = 27;
 const SHORTAGE: u8 = 28;
+const OFFER: u8 = 29;
 
 impl Frame {
     /// As many [`Frame::Peers`] as these entries need.
@@ -381,6 +386,7 @@ impl Frame {
             Self::ChunkWanted { request, range } => body(CHUNK_WANTED, &(request, range)),
             Self::History(text) => body(HISTORY, text),
             Self::Shortage(shortage) => body(SHORTAGE, shortage),
+            Self::Offer(offer) => body(OFFER, offer),
             Self::Lists(lists) => body(LISTS, lists),
             Self::StatementDigests(digests) => body(STATEMENT_DIGESTS, digests),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
@@ -471,6 +477,7 @@ impl Frame {
             }
             HISTORY if link > LinkVersion::V1 => Self::History(fields(rest, link)?),
             SHORTAGE if link > LinkVersion::V1 => Self::Shortage(fields(rest, link)?),
+            OFFER if link > LinkVersion::V1 => Self::Offer(fields(rest, link)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -489,6 +496,7 @@ impl Frame {
             Self::ChunkWanted { .. } => "chunk-wanted",
             Self::History(_) => "history",
             Self::Shortage(_) => "shortage",
+            Self::Offer(_) => "offer",
             Self::Lists(_) => "lists",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
@@ -533,6 +541,7 @@ impl Frame {
             | Self::ChunkWanted { .. }
             | Self::History(_)
             | Self::Shortage(_)
+            | Self::Offer(_)
             | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
@@ -565,6 +574,7 @@ impl Frame {
             }
             Self::History(text) => text.len() <= HISTORY_LEN_MAX,
             Self::Shortage(shortage) => shortage.is_none_or(|it| it.online < it.needed),
+            Self::Offer(offer) => offer.as_ref().is_none_or(Offer::within_limits),
             Self::Exchange(_)
             | Self::HelloRefused { .. }
             | Self::Welcome

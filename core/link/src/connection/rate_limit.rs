@@ -31,6 +31,8 @@ pub enum RequestKind {
     StatementDigests,
     /// An operator's history.
     History,
+    /// An offer of a description.
+    Offer,
 }
 
 /// The size and refill rate of a bucket.

@@ -2,7 +2,7 @@
 //!
 //! The endpoint calls a driver with itself as an argument, so a driver can send frames and read the links.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -219,6 +219,11 @@ pub trait Peers<H: Host> {
     /// The servers of a server's own log.
     fn servers_of_log(&self) -> BTreeSet<PeerId> {
         BTreeSet::new()
+    }
+
+    /// The other servers and aggregators with which this node exchanges [offers](crate::connection::offer).
+    fn offer_peers(&self, _: &Endpoint<H>) -> BTreeMap<PeerId, Role> {
+        BTreeMap::new()
     }
 
     /// Whether a peer is in the client registry.

@@ -12,6 +12,7 @@ use zipnet_core::wire::abridged::Rosters;
 use super::Endpoint;
 use super::inbox::LoopEvent;
 use super::links::Entry;
+use super::offers::OFFERS;
 use super::readers::{is_readers_frame, is_readers_message};
 use crate::connection::admit::ConnectionId;
 use crate::connection::download::Chunk;
@@ -140,6 +141,7 @@ impl<H: Host> Endpoint<H> {
             Frame::StatementDigests(_) => Some((RequestKind::StatementDigests, STATEMENTS_KNOWN)),
             Frame::Statement(_) => Some((RequestKind::Statement, STATEMENTS)),
             Frame::History(_) => Some((RequestKind::History, HISTORIES)),
+            Frame::Offer(_) => Some((RequestKind::Offer, OFFERS)),
             _ => None,
         };
         if limit.is_some_and(|(kind, rate)| !self.rate_limiter.take(self.host.now(), peer, kind, rate)) {
@@ -186,6 +188,7 @@ impl<H: Host> Endpoint<H> {
                     entry.shortage = shortage;
                 }
             }
+            Frame::Offer(offer) => self.offer_received(driver, id, offer),
             Frame::PeersWanted { have } => {
                 Frame::peers(&self.book.newer_than(&have)).for_each(|frame| self.links.send(id, &frame));
             }

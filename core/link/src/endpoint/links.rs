@@ -13,6 +13,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, PeerId, Role};
 use zipnet_core::types::time::Time;
 
+use super::offers::LinkOffers;
 use super::records::Forms;
 use crate::connection::admit::evidence::{Judged, Question};
 use crate::connection::admit::{Admitted, ConnectionId, Heard};
@@ -41,6 +42,7 @@ pub struct Entry<N> {
     pub(super) forms: Forms,
     /// The allow-lists that the peer claims to have.
     pub(super) lists: Lists,
+    pub(super) offers: LinkOffers,
     /// Whether the peer has sent [`Frame::ArchiveOffered`].
     pub(super) offers_archive: bool,
     /// The peer's last [`Frame::Shortage`].
@@ -275,6 +277,7 @@ impl<N: Connection> Links<N> {
                 other_params: None,
                 forms: Forms::default(),
                 lists: Lists::default(),
+                offers: LinkOffers::default(),
                 offers_archive: false,
                 shortage: None,
                 progress: Progress::Fresh,

@@ -19,6 +19,7 @@ use super::evidence::Attesting;
 use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
+use super::offers::Offers;
 use super::peers::RENEWAL_MIN;
 use super::{Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
@@ -204,6 +205,7 @@ impl<H: Host> Startup<H> {
             remembered: Remembered::new(known),
             statements,
             downloads: Downloads::default(),
+            offers: Offers::default(),
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,

@@ -27,7 +27,7 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 
 impl<H: Host> Endpoint<H> {
     /// The servers that the operators name.
-    pub(super) fn stated_servers(&self) -> impl Iterator<Item = PeerId> + '_ {
+    pub fn stated_servers(&self) -> impl Iterator<Item = PeerId> + '_ {
         let statements = self.statements.iter().flat_map(|statements| statements.current.held());
         statements.flat_map(|statement| statement.declares.servers.iter().copied())
     }

@@ -54,6 +54,7 @@ impl<H: Host> Endpoint<H> {
             evidence_rejected_by: refusing(|reason, _| reason == Refusal::Attestation),
             refusing_aggregators: refusing(|_, role| role == Some(Role::Aggregator)),
             unlisted_by: refusing(|reason, _| reason == Refusal::NotListed),
+            offers: self.offer_view(),
             warnings,
         }
     }
@@ -130,6 +131,7 @@ impl<H: Host> Endpoint<H> {
             unfit_for: common.evidence_rejected_by,
             refusing_aggregators: common.refusing_aggregators,
             unlisted_by: common.unlisted_by,
+            offers: common.offers,
             ..view
         }
     }

@@ -8,6 +8,7 @@ use zipnet_core::signatures::attestation::{Clearance, Rejection};
 use zipnet_core::types::id::PeerId;
 
 use super::round::Progress;
+use crate::connection::offer::OfferView;
 
 /// What a node of any role knows about itself and its links.
 #[derive(Clone, Debug)]
@@ -38,6 +39,8 @@ pub struct CommonView {
     pub refusing_aggregators: BTreeSet<PeerId>,
     /// The servers that refuse this node because it is not on their allow-lists.
     pub unlisted_by: BTreeSet<PeerId>,
+    /// The peers whose operators have applied another description.
+    pub offers: OfferView,
     /// Warnings that are already worded.
     pub warnings: Vec<String>,
 }

@@ -17,6 +17,7 @@ use super::server::{AggregatorChoice, Exclusions, ServerView};
 use crate::committee::members::ServerState;
 use crate::config::Warning;
 use crate::connection::frame::Shortage;
+use crate::connection::offer::OfferView;
 
 /// How many absent clients a note names.
 const ABSENT_NAMED_MAX: usize = 16;
@@ -39,6 +40,7 @@ pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
         NodeView::Client(view) => of_client(view, &mut notes),
         NodeView::Reader(view) => of_reader(view, &mut notes),
     }
+    notes.offers(&view.common().offers);
     notes.0
 }
 
@@ -47,6 +49,20 @@ struct Notes(Vec<Diagnostic>);
 impl Notes {
     fn add(&mut self, name: &'static str, peers: &[PeerId], text: String) {
         self.0.push(Diagnostic::new(name, peers, text));
+    }
+
+    fn offers(&mut self, view: &OfferView) {
+        for (name, peers, text) in [
+            ("change-offered", &view.ahead, "this node's description lacks a change that is offered by"),
+            ("change-awaited", &view.behind, "a change of this node's description has not been applied on"),
+            ("description-unknown", &view.unknown, "this node cannot compare its description with that of"),
+        ] {
+            if !peers.is_empty() {
+                let ids = Vec::from_iter(peers.iter().map(PeerId::short)).join(", ");
+                let text = format!("{text} {ids}: see zipnet deployment check");
+                self.add(name, &Vec::from_iter(peers.iter().copied()), text);
+            }
+        }
     }
 
     fn client_list_missing(&mut self, peers: &BTreeSet<PeerId>) {

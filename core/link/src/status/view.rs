@@ -17,6 +17,7 @@ use super::round::{Finalized, OpenRound, Progress, RecordView, announced_repeat}
 use super::server::Admission;
 use crate::committee::founding::Step;
 use crate::committee::members::{Removal, ServerState};
+use crate::connection::offer::OfferView;
 
 /// The state of a node of any role. Fields that its role does not have keep the values of [`View::lonely`].
 #[derive(Clone, Debug)]
@@ -69,6 +70,8 @@ pub struct View {
     pub is_resuming: bool,
     /// How much older than it seems the last round may be, because this node was frozen or suspended.
     pub hidden_round_age: Duration,
+    /// The peers whose operators have applied another description.
+    pub offers: OfferView,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries of that variable, if there are several.
@@ -254,6 +257,7 @@ impl View {
             aggregator_just_linked: false,
             is_resuming: false,
             hidden_round_age: Duration::ZERO,
+            offers: OfferView::default(),
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),

@@ -263,6 +263,12 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
 }
 
 impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for ServerDriver<W, C> {
+    fn offer_peers(&self, node: &Node<W, C>) -> BTreeMap<PeerId, Role> {
+        let servers = self.part.allowed.iter().flatten().map(|server| (*server, Role::Server));
+        let aggregators = self.part.aggregators().map(|aggregator| (aggregator, Role::Aggregator));
+        servers.chain(aggregators).filter(|(peer, _)| *peer != node.own.peer).collect()
+    }
+
     fn dial_targets(&self, _: &Node<W, C>) -> DialTargets {
         DialTargets { servers: true, expired: self.leader.is_none(), aggregators: false }
     }

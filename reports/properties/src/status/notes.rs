@@ -24,6 +24,9 @@ const OF_SERVER_VIEW: [&str; 6] = [
 /// The notes of an aggregator that follow from its view alone.
 const OF_AGGREGATOR_VIEW: [&str; 3] = ["clients-absent", "clients-decline", "standby"];
 
+/// The notes that a final check of the simulator compares with what the operators have applied.
+const OF_OFFERS: [&str; 3] = ["change-offered", "change-awaited", "description-unknown"];
+
 /// The notes that a status must have, and those that may be there or not.
 #[derive(Default)]
 struct Expected<'a> {
@@ -49,6 +52,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let mut shown = matters(&status.notes);
     let mut expected = Expected::default();
     expected.undecided.extend(["warning", "list-missing", "members-missing"]);
+    expected.undecided.extend(OF_OFFERS);
     match &own.part {
         Part::Server(part) => of_server(reading, part, &mut expected),
         _ if now.since(own.relinked_at) < RELINKED => return Ok(()),

@@ -40,6 +40,7 @@ pub(super) fn lacks(
         | D::Flood
         | D::Babble
         | D::SayNothing
+        | D::ForgeOffers
         | D::SignAnything
         | D::SignExtremes
         | D::ForgeSignatures => return None,

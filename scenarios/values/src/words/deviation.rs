@@ -171,6 +171,8 @@ words! {
         ///
         /// That is the first client to send an envelope. No confirmed record tells it that it is left out.
         StripSignatures = "strip-signatures",
+        /// The node offers every peer descriptions that no operator has applied, with any revision and at any rate.
+        ForgeOffers = "forge-offers",
     }
 }
 
@@ -228,6 +230,7 @@ impl Deviation {
             | Self::SendJunkHeaders
             | Self::SignExtremes
             | Self::StripSignatures
+            | Self::ForgeOffers
             | Self::SayNothing => &[],
         }
     }

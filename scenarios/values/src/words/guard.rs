@@ -271,6 +271,10 @@ words! {
         LiveQueued = "live-queued",
         /// An archive still confirms its provisional records after a restart.
         ProvisionalResumed = "provisional-resumed",
+        /// A server offers its operator's description only to the peers that it lists.
+        OffersListed = "offers-listed",
+        /// A node takes a description only from a server.
+        OffersFromServers = "offers-from-servers",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

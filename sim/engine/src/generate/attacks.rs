@@ -13,9 +13,11 @@ use super::features::RELAY_DEVIATIONS;
 use super::{CLIENTS_MIN, Committee, ROUNDS_CONTINUE, name, names};
 
 /// The deviations of each party. Each lets the procedure go on once the node is honest again.
-const FOLLOWER: [&str; 4] = ["replay-approvals", "say-nothing", "stale-partial", "forge-signatures"];
+const FOLLOWER: [&str; 5] =
+    ["replay-approvals", "say-nothing", "stale-partial", "forge-signatures", "forge-offers"];
 const LEADER: [&str; 3] = ["sign-anything", "say-nothing", "forge-signatures"];
-const AGGREGATOR: [&str; 6] = [
+const AGGREGATOR: [&str; 7] = [
+    "forge-offers",
     "exclude-client",
     "single-participant",
     "forge-participants",

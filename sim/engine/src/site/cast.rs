@@ -181,7 +181,7 @@ impl Cast {
     }
 
     /// The node that last was this peer.
-    pub(crate) fn node_of(&self, peer: &PeerId) -> Option<NodeId> {
+    pub fn node_of(&self, peer: &PeerId) -> Option<NodeId> {
         self.members.iter().position(|member| member.peer == *peer)
     }
 
@@ -335,7 +335,7 @@ impl Cast {
     }
 
     /// Whether the latest process of a node is a relay, by the topology or by a step.
-    pub(crate) fn runs_as_relay(&self, node: NodeId) -> bool {
+    pub fn runs_as_relay(&self, node: NodeId) -> bool {
         self.get(node).role == Role::Aggregator && self.listed_in(node, RELAY_OF).is_some()
     }
 
