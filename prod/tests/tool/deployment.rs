@@ -15,6 +15,7 @@ mod changes;
 mod history;
 mod independent;
 mod install;
+mod offers;
 mod running;
 mod settings;
 mod state_machine;

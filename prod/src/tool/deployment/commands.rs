@@ -1,7 +1,8 @@
 //! The commands. Each has a module of its name (`relocate` for `move`),
 //! and those that change the description share [`change`].
 //!
-//! They also share `arguments`, `founding`, `running` and `select`. `steps` and `rehearse` turn a plan into output.
+//! They also share `arguments`, `founding`, `offers`, `restart`, `running` and `select`.
+//! `steps` and `rehearse` turn a plan into output.
 
 mod add;
 mod apply;
@@ -13,11 +14,13 @@ mod create;
 mod founding;
 pub(crate) mod init;
 mod install;
+mod offers;
 mod publish;
 mod rehearse;
 mod relocate;
 mod remove;
 mod request;
+mod restart;
 mod retire;
 mod rotate;
 mod running;
@@ -92,28 +95,29 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         ("request", matches) => request::run(matches, environment),
         ("retire", matches) => retire::run(matches).await,
         ("install", matches) => install::run(matches),
-        ("check", matches) => check::run(Files::lock(root(matches))?).await,
+        ("check", matches) => check::run(Files::lock(root(matches))?, matches).await,
         (name, matches) => change(name, matches, environment).await,
     }
 }
 
 /// Makes a change in memory, and saves it unless it is refused or a dry run.
 async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (mut deployment, last_step) = edit(name, matches, environment).await?;
+    let Edited { mut deployment, last_step, origin } = edit(name, matches, environment).await?;
     let own = deployment.verify_own_key()?;
     if deployment.is_first {
         deployment.note_unverified_keys(&own);
     }
     let mut steps = deployment.plan()?;
     steps.extend(last_step);
-    let is_received = name == "apply" && matches.contains_id("file");
+    let is_received = name == "apply" && matches.contains_id("source");
     // No other folder takes over which members count here.
     if is_received || name == "count" && deployment.applied.members == deployment.next.members {
         steps.retain(|step| *step != Step::Share);
     } else if name == "publish" {
         publish::resume(&deployment, &mut steps);
     }
-    let installs = matches.get_flag("install") || matches.get_flag("start");
+    let restarts = name == "apply" && matches.get_flag("restart");
+    let installs = restarts || matches.get_flag("install") || matches.get_flag("start");
     // The author of a description can cause steps, by leaving out a server that a statement names.
     let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
@@ -121,20 +125,40 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
 
     let rehearsal = rehearse::write(&deployment, &steps, matches)?;
     let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };
-    deployment.describe(&steps, &due);
+    let mut own_steps = steps.clone();
+    let restarts = if restarts { restart::take(&deployment, &mut own_steps, &due)? } else { Vec::new() };
+    deployment.describe(&own_steps, &due);
+
     // The author of a change has announced the interruptions that this folder has no part in.
     let applies = |cause: &Cause| match cause {
         Cause::Counting => name == "count" && matches.contains_id("member"),
-        Cause::Interruption => !is_received || !deployment.report.steps().is_empty(),
+        Cause::Interruption => !is_received || !restarts.is_empty() || !deployment.report.steps().is_empty(),
         _ => true,
     };
     terminal::to_stdout(&forecast(&deployment, &steps, applies));
+
     let is_dry = matches.get_flag("dry-run");
+    if let Some(origin) = &origin {
+        let changes = deployment.report.text(deployment.files.root(), true);
+        terminal::to_stdout(&format!("{origin}\n\n{changes}"));
+        if !is_dry && deployment.next != deployment.applied {
+            apply::confirm(matches)?;
+        }
+    }
     if !is_dry {
         deployment.save()?;
     }
-    terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry)));
-    let outcome = if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) };
+    if origin.is_none() {
+        terminal::to_stdout(&(summary + &deployment.report.text(deployment.files.root(), is_dry)));
+    } else if !is_dry && deployment.report.has_changes() {
+        terminal::to_stdout("\nApplied.\n");
+    }
+
+    let mut outcome =
+        if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) };
+    if outcome.is_ok() {
+        outcome = restart::all(&restarts).await.map(|()| 0);
+    }
     terminal::to_stdout(&(deployment.report.steps() + &rehearsal));
     outcome
 }
@@ -167,31 +191,49 @@ fn forecast(deployment: &Deployment, steps: &[Step], applies: impl Fn(&Cause) ->
     paragraphs.into_iter().map(|paragraph| paragraph + "\n\n").collect()
 }
 
-/// Also returns a step that the planner cannot know.
+/// A folder in memory, with a command's change.
+struct Edited {
+    deployment: Deployment,
+    /// A step that the planner cannot know.
+    last_step: Option<Step>,
+    /// Whose offer was merged, in words.
+    origin: Option<String>,
+}
+
+impl From<Deployment> for Edited {
+    fn from(deployment: Deployment) -> Self {
+        Self { deployment, last_step: None, origin: None }
+    }
+}
+
 async fn edit(
     name: &str,
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
-) -> Result<(Deployment, Option<Step>), CliError> {
+) -> Result<Edited, CliError> {
     let mut files = Files::lock(root(matches))?;
     let command = match name {
-        "create" => return Ok((create::run(files, matches, environment)?, None)),
-        "apply" => return Ok((apply::run(files, matches)?, None)),
+        "create" => return Ok(create::run(files, matches, environment)?.into()),
+        "apply" => {
+            let (deployment, origin) = apply::run(files, matches).await?;
+            return Ok(Edited { origin, ..deployment.into() });
+        }
         "cancel" if matches.get_flag("edits") => {
             let restored = cancel::restore(&mut files)?;
             let mut deployment = Deployment::open(files)?;
             restored.iter().for_each(|name| deployment.report.changed(name, "restored".to_owned()));
-            return Ok((deployment, None));
+            return Ok(deployment.into());
         }
         "rotate" => {
             let mut deployment = Deployment::open(files)?;
-            return rotate::run(&mut deployment, matches).map(|step| (deployment, step));
+            return rotate::run(&mut deployment, matches)
+                .map(|last_step| Edited { last_step, ..deployment.into() });
         }
         "count" => {
             let mut deployment = Deployment::open(files)?;
-            return count::run(&mut deployment, matches).await.map(|()| (deployment, None));
+            return count::run(&mut deployment, matches).await.map(|()| deployment.into());
         }
-        "publish" => return Ok((publish::run(Deployment::open(files)?, matches).await?, None)),
+        "publish" => return Ok(publish::run(Deployment::open(files)?, matches).await?.into()),
         "move" => relocate::run,
         "add" => add::run,
         "remove" => remove::run,
@@ -200,7 +242,7 @@ async fn edit(
         _ => unreachable!("clap requires one of the commands"),
     };
     let mut deployment = Deployment::open(files)?;
-    command(&mut deployment, matches).map(|()| (deployment, None))
+    command(&mut deployment, matches).map(|()| deployment.into())
 }
 
 /// What an operator or member agrees to with a folder's first description.

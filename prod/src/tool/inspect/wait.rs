@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::error::{CliError, Outcome, bail};
 use crate::flags;
 use crate::tool::node::arguments::with_endpoint;
-use crate::tool::node::status::{POLL, causes, is_ready, seconds};
+use crate::tool::node::status::{POLL, causes, has_active_leader, is_ready, seconds};
 use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
@@ -78,11 +78,6 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         }
         tokio::time::sleep(POLL).await;
     }
-}
-
-/// Releases up to 0.1.3 report only the leader that they last knew.
-fn has_active_leader(page: &Value) -> bool {
-    page["leader"].is_string() && page["leader_active"] != false
 }
 
 /// Counts the rounds that a node finalizes while it is polled. The node's own counter restarts from zero with its

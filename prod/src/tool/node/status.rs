@@ -45,6 +45,11 @@ pub(crate) fn is_ready(page: &Value) -> bool {
     page["ready"] == true && page["finalized_round"].is_u64()
 }
 
+/// Releases up to 0.1.3 report only the leader that they last knew.
+pub(crate) fn has_active_leader(page: &Value) -> bool {
+    page["leader"].is_string() && page["leader_active"] != false
+}
+
 pub(crate) fn causes(page: &Value) -> String {
     let causes = page["causes"].as_array().into_iter().flatten();
     // Nodes of release d345382 report strings.

@@ -1,15 +1,19 @@
-//! `zipnet deployment apply`: follows an edit of the description, another operator's copy of it, or a statement.
+//! `zipnet deployment apply`: follows an edit of the description, another operator's copy or offer of it, or a
+//! statement.
 
+use std::io::BufRead as _;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::{Arg, ArgGroup, ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
 use zipnet_facts::variable::BOOTSTRAP;
 use zipnet_input::FILE_BYTES_MAX;
+use zipnet_node::config::Warning;
 use zipnet_node::descriptor::parse_statement;
 
 use super::arguments::subcommand;
+use super::offers::{self, Offered};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described};
 use crate::tool::deployment::files::own_key::OWN_KEY;
@@ -17,7 +21,7 @@ use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::receive;
-use crate::{digits, flags};
+use crate::{digits, flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -31,20 +35,34 @@ pub(crate) fn command() -> Command {
             .value_parser(clap::value_parser!(PathBuf))
             .help("Another operator's deployment.toml, which is merged into this one, or a signed statement"),
     )
+    .arg(flags::option("from", "SERVER").help(
+        "Merge the description that this server offers to your running node, after showing the change and asking",
+    ))
+    .group(ArgGroup::new("source").args(["file", "from"]))
+    .arg(flags::switch("yes").requires("from").help("Do not ask"))
+    .arg(
+        flags::switch("restart")
+            .conflicts_with("dry-run")
+            .help("Install, and restart the services that need it. A server first waits for all other voters"),
+    )
     .arg(
         flags::option("own-key", "DIGITS")
             .value_parser(digits::id)
             .help("Your public operator key, for the folder of a further server, which then verifies it"),
     )
     .arg(flags::switch("founded").help("After the first round: give the first server its bootstrap peers"))
-    .arg(flags::switch("keep-settings").requires("file").help("Take only its nodes, members and statements"))
+    .arg(flags::switch("keep-settings").requires("source").help("Take only its nodes, members and statements"))
     .arg(
         flags::switch("overwrite")
             .help("Also replace the floors, lists and descriptors that were edited in nodes' folders"),
     )
 }
 
-pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, CliError> {
+/// Also returns whose offer it has merged, in words.
+pub(crate) async fn run(
+    mut files: Files,
+    matches: &ArgMatches,
+) -> Result<(Deployment, Option<String>), CliError> {
     let (mut statement, mut other, mut warnings) = (None, None, Vec::new());
     if let Some(path) = matches.get_one::<PathBuf>("file") {
         let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
@@ -63,13 +81,19 @@ pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
     if let Some(statement) = statement {
         deployment.next.follow(&statement)?;
     } else if let Some((path, other)) = other {
-        warnings
-            .iter()
-            .for_each(|warning| deployment.report.note(&path.to_string_lossy(), &warning.to_string()));
-        let (keeps_settings, holder) = (matches.get_flag("keep-settings"), deployment.holder());
-        let merged = receive::merge(&deployment.applied, &deployment.next, &other, keeps_settings, &holder);
-        deployment.accept(merged.path_context("failed to use", path)?);
+        merge(&mut deployment, &other, &warnings, &path.to_string_lossy(), matches)?;
     }
+
+    let mut origin = None;
+    if let Some(server) = matches.get_one::<String>("from") {
+        let Offered { text, description, origin: whose } = offers::fetch(&deployment, server).await?;
+        merge(&mut deployment, &description, &file::warnings(&text), "the offer", matches)?;
+        for line in receive::particulars(&deployment.applied, &deployment.next) {
+            deployment.report.note("the offer", &terminal::one_line(&line));
+        }
+        origin = Some(whose);
+    }
+
     if let Some(key) = matches.get_one::<PeerId>("own-key") {
         let known = deployment.ownership()?.keys;
         if known.is_empty() {
@@ -97,5 +121,42 @@ pub(crate) fn run(mut files: Files, matches: &ArgMatches) -> Result<Deployment, 
         );
     }
     deployment.overrides.everything = matches.get_flag("overwrite");
-    Ok(deployment)
+    Ok((deployment, origin))
+}
+
+/// Merges another operator's copy, which `source` names. A file and an offer pass the same checks.
+fn merge(
+    deployment: &mut Deployment,
+    other: &Description,
+    warnings: &[Warning],
+    source: &str,
+    matches: &ArgMatches,
+) -> Result<(), CliError> {
+    for warning in warnings {
+        deployment.report.note(source, &terminal::one_line(&warning.to_string()));
+    }
+
+    let keeps_settings = matches.get_flag("keep-settings");
+    let merged =
+        receive::merge(&deployment.applied, &deployment.next, other, keeps_settings, &deployment.holder());
+    deployment.accept(merged.context(format!("failed to use {source}"))?);
+    Ok(())
+}
+
+/// Fails unless the operator agrees to the change that was just shown.
+pub(super) fn confirm(matches: &ArgMatches) -> Result<(), CliError> {
+    if matches.get_flag("yes") {
+        return Ok(());
+    }
+    terminal::to_stdout("\nApply this? Type yes or no:\n");
+
+    let mut answer = String::new();
+    std::io::stdin().lock().read_line(&mut answer).context("failed to read the answer")?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(()),
+        _ if answer.is_empty() => {
+            bail!("nothing was changed, because there was no answer. In a script, pass --yes")
+        }
+        _ => bail!("nothing was changed"),
+    }
 }

@@ -1,12 +1,11 @@
 //! `zipnet deployment check`: says what differs from the description, and what is left to do.
 
-use clap::Command;
+use clap::{ArgMatches, Command};
 use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
 
 use super::arguments::subcommand;
-use super::{install, running};
+use super::{install, offers, running};
 use crate::error::Outcome;
-use crate::terminal;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;
@@ -14,6 +13,7 @@ use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
 use crate::tool::deployment::rules::plan::{self, progress};
+use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand(
@@ -21,14 +21,15 @@ pub(crate) fn command() -> Command {
         "Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to \
          complete or undo an interrupted change",
     )
+    .arg(flags::switch("peers").help("Also fail unless the other operators' nodes are known to have the same description"))
     .after_help(
-        "It also verifies that your own key is an operator, and asks your running nodes what they still lack. Run it \
-         as root to include the nodes that are installed on this machine.\n\n\
+        "It also verifies that your own key is an operator, and asks your running nodes what they still lack, and what \
+         the other operators have applied. Run it as root to include the nodes that are installed on this machine.\n\n\
          Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
     )
 }
 
-pub(crate) async fn run(files: Files) -> Outcome {
+pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
     let mut deployment = Deployment::open(files)?;
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
@@ -92,7 +93,10 @@ pub(crate) async fn run(files: Files) -> Outcome {
         }
     }
     deployment.describe(&steps, &[]);
+    offers::compare(&mut deployment).await;
+
     let report = &deployment.report;
     terminal::to_stdout(&(report.text(deployment.files.root(), true) + &report.steps()));
-    Ok(u8::from(!report.is_settled()))
+    let waits_for_peers = matches.get_flag("peers") && report.has_open_peers();
+    Ok(u8::from(!report.is_settled() || waits_for_peers))
 }

@@ -4,6 +4,7 @@ use std::process;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::ExitCode;
+use zipnet_link::connection::offer;
 
 use super::add;
 use super::arguments::{folder_argument, root};
@@ -93,6 +94,7 @@ pub(crate) fn due(deployment: &Deployment, steps: &[Step]) -> Vec<Kind> {
 /// forced, because the operator has not seen the installation's own risks.
 pub(crate) fn all(deployment: &Deployment, due: &[Kind], starts: bool) -> Outcome {
     let run = || -> Result<(), CliError> {
+        install_last_offers(deployment)?;
         let (installed, mut others) = partition(deployment)?;
         let is_alone = installed.is_empty() && others.len() == 1;
         let chosen = if is_alone { std::mem::take(&mut others) } else { installed };
@@ -120,6 +122,19 @@ pub(crate) fn all(deployment: &Deployment, due: &[Kind], starts: bool) -> Outcom
         )
     };
     run().context("the folder is saved, but installing has failed").map(|()| 0)
+}
+
+/// Lets the removed servers that are installed here offer the description that removes them.
+fn install_last_offers(deployment: &Deployment) -> Result<(), CliError> {
+    let removed = deployment.folders.iter().filter(|folder| folder.is_removed && folder.kind == Kind::Server);
+    for folder in removed {
+        let service = Site::find(&deployment.files, folder).and_then(|site| site.service);
+        let offer = deployment.files.text(&folder.path(offer::FILE))?;
+        if let (Some(name), Some(text)) = (service, offer) {
+            Machine::lock()?.install_offer(&name, &text)?;
+        }
+    }
+    Ok(())
 }
 
 /// The folders that differ from what this machine has installed, each with the difference.

@@ -1,4 +1,4 @@
-//! `zipnet deployment remove`: removes a node or a member.
+//! `zipnet deployment remove`: removes a node, or members.
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::pasted;
@@ -6,7 +6,7 @@ use zipnet_node::config::parse_peer;
 
 use super::arguments::{key_flag, node_argument, subcommand};
 use super::select::{self, Selected};
-use crate::error::{CliError, bail};
+use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::rules::node::{self, Kind};
@@ -14,14 +14,33 @@ use crate::tool::deployment::rules::node::{self, Kind};
 pub(crate) fn command() -> Command {
     subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml, update the nodes' \
          files, and print the remaining steps; stops no node")
-        .after_help("An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted. \
+        .after_help("Several members can be removed at once. An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted. \
             Naming another operator's server without --key, or that operator's public key, drops the operator.")
-        .arg(node_argument())
+        .arg(node_argument().num_args(1..))
         .arg(key_flag())
 }
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let written = matches.get_one::<String>("node").expect("clap requires it");
+    let all = Vec::from_iter(matches.get_many::<String>("node").expect("clap requires it"));
+    if let [written] = all[..] {
+        return remove_one(deployment, written, matches);
+    }
+
+    let mut members = Vec::new();
+    for written in all {
+        let Selected { name, kind, peer, .. } = select::find(deployment, written).context(written)?;
+        let (Kind::Client, Some(member)) = (kind, peer) else {
+            bail!("only members can be removed together, so remove {name} on its own");
+        };
+        members.push(member);
+    }
+    for member in members {
+        deployment.next.remove(member, &deployment.name(member));
+    }
+    Ok(())
+}
+
+fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) -> Result<(), CliError> {
     if let Some(key) =
         parse_peer(&pasted::digits(written)).filter(|key| deployment.next.planned.get(key).is_some())
     {

@@ -9,6 +9,7 @@ use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET_FILE};
 use zipnet_transport::http::redacted;
 
 use self::own::Own;
+use super::restart;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::member_names;
@@ -229,13 +230,69 @@ impl Deployment {
         if peers.is_empty() { format!("the {}s", kind.name()) } else { self.names(&peers) }
     }
 
+    /// The server of this folder from which the other operators can get the change. A new log needs all nodes stopped.
+    fn offering_server(&self, steps: &[Step]) -> Option<String> {
+        if steps.contains(&Step::StopAll) || self.next.offer().description.is_none() {
+            return None;
+        }
+
+        let servers = || self.folders.iter().filter(|folder| folder.kind == Kind::Server);
+        let mut staying = servers().filter_map(|folder| self.next.node(folder.peer?));
+        if let Some(server) = staying.find(|server| self.next.is_published(server.peer)) {
+            return Some(server.name.clone());
+        }
+
+        // The other nodes keep the last offer of a server that leaves.
+        let runs = |folder: &&NodeFolder| {
+            Site::find(&self.files, folder)
+                .is_some_and(|site| self.files.exists(site.state.join("admin.sock")))
+        };
+        servers().filter(runs).find_map(|folder| self.next.removals.get(&folder.peer?)?.name.clone())
+    }
+
+    /// How the other operators get the change from this folder's server, or else as a file.
+    fn offer(&self, steps: &[Step], is_installed: bool) -> Vec<Words> {
+        let Some(server) = self.offering_server(steps).filter(|_| self.has_other_folders()) else {
+            return self.share();
+        };
+        let mut all = Vec::new();
+        let mut flag = self.install_flag();
+        if !flag.is_empty() && !is_installed {
+            all.push((
+                "Let your server offer the change:".to_owned(),
+                format!("zipnet deployment apply .{flag}"),
+            ));
+        }
+
+        let restart = Step::Update { kind: Kind::Server, effect: Effect::Restart };
+        if !flag.is_empty() && steps.contains(&restart) && restart::is_possible(steps) {
+            flag = " --restart";
+        }
+        let mut command = format!("zipnet deployment apply FOLDER --from {server}{flag}");
+        if self.applied.descriptor.fingerprint() != self.next.descriptor.fingerprint() {
+            command += &format!(" --fingerprint \\\n  {}", self.next.descriptor.fingerprint());
+        }
+
+        let text = format!(
+            "Tell the other operators what you have changed.{} Each runs this, and follows the steps that it prints. \
+             For a relay, for release 0.1.3, or while {server} is down, give them {DESCRIPTION} in place of --from:",
+            if self.needs_force() { " They must confirm it with --force." } else { "" }
+        );
+        all.push((text, command));
+        all
+    }
+
+    /// Whether the other operators must confirm more than a fingerprint.
+    fn needs_force(&self) -> bool {
+        agreement::changes(&self.applied, &self.next).iter().any(|change| *change != Change::Fingerprint)
+    }
+
     fn share(&self) -> Vec<Words> {
         if !self.has_other_folders() {
             return Vec::new();
         }
-        let changes = agreement::changes(&self.applied, &self.next);
-        let has_new_descriptor = changes.contains(&Change::Fingerprint);
-        let consent = if changes.iter().any(|change| *change != Change::Fingerprint) {
+        let has_new_descriptor = self.applied.descriptor.fingerprint() != self.next.descriptor.fingerprint();
+        let consent = if self.needs_force() {
             " Tell them what you have changed, because they must confirm it with --force."
         } else {
             ""

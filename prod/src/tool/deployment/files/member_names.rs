@@ -28,7 +28,11 @@ pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) 
         }
         report.note(&client, &format!("is named {name} in this folder"));
         if names.iter().any(|(other, known)| *known == name && next.kind_of(*other).is_some()) {
-            report.note(&client, "has the same name as another member: rename its request, and add it again");
+            let note = format!(
+                "has the same name as another member. If that is its lost key, remove that one by its id; the next \
+                 time, use rotate {name} --pending. Otherwise rename its request, and add it again"
+            );
+            report.note(&client, &note);
         }
         changed.insert(*peer, format!("{peer} # {name}\n"));
         names.insert(*peer, name);

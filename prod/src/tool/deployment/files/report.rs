@@ -16,6 +16,10 @@ pub(crate) struct Report {
     /// The edits that were kept.
     differences: Grouped,
     notes: Grouped,
+    /// How the other operators' descriptions compare with this one.
+    peers: Grouped,
+    /// Whether any of those differs, or is unknown.
+    has_open_peers: bool,
     steps: Vec<String>,
     /// The arguments with which a release without descriptions makes the same change in another folder.
     pub(crate) equivalent: Option<String>,
@@ -47,6 +51,15 @@ impl Report {
         self.notes.add(name, note.to_owned());
     }
 
+    pub(crate) fn peer(&mut self, name: &str, state: String, agrees: bool) {
+        self.peers.add(name, state);
+        self.has_open_peers |= !agrees;
+    }
+
+    pub(crate) const fn has_open_peers(&self) -> bool {
+        self.has_open_peers
+    }
+
     /// Adds a step with its commands, which are never wrapped.
     pub(crate) fn step(&mut self, text: &str, commands: &[&str]) {
         let text = fill(text, &format!("{}. ", self.steps.len() + 1), "   ");
@@ -72,7 +85,8 @@ impl Report {
 
     /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
-        let unchanged = if self.is_settled() { "Nothing needs to change." } else { "No file changes." };
+        let is_done = self.is_settled() && !self.has_open_peers;
+        let unchanged = if is_done { "Nothing needs to change." } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
         for (heading, Grouped(entries)) in [
             (
@@ -81,6 +95,7 @@ impl Report {
             ),
             ("\nDiffers from the description (apply --overwrite replaces such edits):", &self.differences),
             ("\nCheck by hand:", &self.notes),
+            ("\nOther nodes:", &self.peers),
         ] {
             lines.extend((!entries.is_empty()).then(|| heading.to_owned()));
             lines.extend(

@@ -3,6 +3,7 @@
 mod edit;
 pub(crate) mod file;
 mod merge;
+mod revision;
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -199,6 +199,7 @@ impl World {
             prop_assert_eq!(&own.planned, &first.planned);
             prop_assert_eq!(&own.settings, &first.settings);
             prop_assert_eq!(own.entries(Kind::Aggregator), first.entries(Kind::Aggregator));
+            prop_assert_eq!(own.revision().digest, first.revision().digest);
             for (peer, address) in &homes {
                 prop_assert_eq!(&party.address(*peer), address);
             }

@@ -22,7 +22,9 @@ pub(super) struct Own<'a> {
 impl Own<'_> {
     pub(super) fn words(&self) -> Vec<Words> {
         let (mut all, mut awaited, mut has_published) = (Vec::new(), Vec::new(), false);
-        let mut share = if self.is_author() { self.deployment.share() } else { Vec::new() };
+        let is_installed = !self.installed.is_empty();
+        let mut share =
+            if self.is_author() { self.deployment.offer(self.steps, is_installed) } else { Vec::new() };
         for step in self.steps {
             if has_published && self.is_resumed(step) {
                 continue;

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, MAX_ABSENT, SECRET, SEND_DELAY};
+use zipnet_link::connection::offer;
 use zipnet_node::descriptor::Descriptor;
 
 use super::{Deployment, inheritance};
 use crate::error::{CliError, Context as _};
-use crate::tool::deployment::files::node_folder::APPLIED;
+use crate::tool::deployment::files::node_folder::{APPLIED, SETTINGS};
 use crate::tool::deployment::files::report::{Report, progress};
 use crate::tool::deployment::files::statements;
 use crate::tool::deployment::files::writes::Mode;
@@ -190,7 +191,22 @@ impl Deployment {
         for folder in self.folders.iter().filter(|it| it.is_in_use()) {
             folder.save(&mut self.files, &descriptor, &change)?;
         }
+        self.save_offers();
         self.files.commit(|| statements::record_signed(&self.signed))
+    }
+
+    /// A server that was just removed gets the file too, because it may be the only one that its operator has here.
+    fn save_offers(&mut self) {
+        if !self.is_independent() {
+            return;
+        }
+        let offer = self.next.offer().text();
+        for folder in self.folders.iter().filter(|folder| folder.kind <= Kind::Aggregator) {
+            let is_leaving = folder.is_removed && self.files.exists(folder.path(SETTINGS));
+            if folder.is_in_use() || is_leaving {
+                self.files.update(folder.path(offer::FILE), &offer, Mode::Public);
+            }
+        }
     }
 
     fn add_lines(&mut self, name: &str, lines: &[&str]) -> Result<(), CliError> {

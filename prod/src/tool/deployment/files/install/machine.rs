@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
 use zipnet_facts::variable::{ALLOWED_SERVERS, INSTANCE, Origin, Policy, SECRET};
+use zipnet_link::connection::offer;
 
 use super::source::{self, SECRETS, Source};
 use crate::error::{CliError, Context as _, bail};
@@ -117,6 +118,12 @@ impl Machine {
         self.files.commit(|| ())
     }
 
+    /// Replaces only the offer of a service, for a removed server that can no longer be installed.
+    pub(crate) fn install_offer(&mut self, name: &str, text: &str) -> Result<(), CliError> {
+        self.files.update(Path::new(PUBLIC).join(name).join(offer::FILE), text, Mode::Service);
+        self.files.commit(|| ())
+    }
+
     /// The service as which a node is installed, or a free one.
     pub(crate) fn service(&self, source: &Source, name: Option<&str>) -> Result<Service, CliError> {
         let identities = self.identities()?;
@@ -202,6 +209,11 @@ impl Machine {
         files.update(service.private("env"), settings.text(), Mode::Secret);
         files.update(service.private("env.installed"), wanted.text(), Mode::Secret);
         files.update(public.join(REVISION), format!("{}\n", source.revision), Mode::Service);
+        match source.offer()? {
+            Some(text) => _ = files.update(public.join(offer::FILE), text, Mode::Service),
+            None if files.exists(public.join(offer::FILE)) => files.delete(public.join(offer::FILE)),
+            None => {}
+        }
         let next = self.configuration(settings)?;
         let mut decision = service.installed.as_ref().unwrap_or(&Installed::default()).decide(
             &source.candidate(),

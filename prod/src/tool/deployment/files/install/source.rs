@@ -8,6 +8,7 @@ use zipnet_facts::variable::{
     ALLOWED_CLIENTS, ALLOWED_SERVERS, COLLATERAL, COMMITTEE_SECRET_FILE, DESCRIPTOR, MANIFEST, SECRET_FILE,
     STATE_DIR,
 };
+use zipnet_link::connection::offer;
 use zipnet_node::descriptor::Descriptor;
 
 use crate::error::{CliError, Context as _, bail};
@@ -209,6 +210,11 @@ impl Source {
             );
         }
         Ok((settings, files))
+    }
+
+    /// The description that the node passes on to its peers, if it has one.
+    pub(crate) fn offer(&self) -> Result<Option<String>, CliError> {
+        self.files.text(Path::new(offer::FILE))
     }
 
     /// Identifies this state of the folder, including edits by hand, however its files were saved.

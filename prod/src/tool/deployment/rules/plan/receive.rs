@@ -1,6 +1,8 @@
 //! Continues from a description that another operator may have written.
 
+use zipnet_core::signatures::descriptor::Declaration;
 use zipnet_node::descriptor::Descriptor;
+use zipnet_reports::words::counted_len;
 
 use super::agreement::{self, Change};
 use super::operators::turnover;
@@ -100,6 +102,38 @@ pub(crate) fn replace(
     }
     description.continue_removals(&earlier);
     Ok(Received { description, risks, notes })
+}
+
+/// What a plan abbreviates or leaves out, for an operator who has no file to read.
+pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (peer, removal) in &after.removals {
+        if before.removals.get(peer) != Some(removal) && after.is_removed(*peer) {
+            let kind = before.kind_of(*peer).map_or("an id that is not listed here,", Kind::name);
+            lines.push(format!("removes {kind} {peer}"));
+        }
+    }
+
+    for node in after.nodes.iter().filter(|node| before.node(node.peer).is_none()) {
+        let address = node.address.as_deref().unwrap_or("no address");
+        let replaced =
+            node.replaces.map(|old| format!(", to replace {}", before.name(old))).unwrap_or_default();
+        lines.push(format!("adds {} at {address}{replaced}: {}", node.name, node.peer));
+    }
+
+    for statement in after.planned.statements().filter(|it| before.planned.get(&it.operator) != Some(it)) {
+        let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
+        let servers = Vec::from_iter(servers.iter().map(|server| after.name(*server)));
+        let addresses = Vec::from_iter(addresses.values().map(String::as_str));
+        lines.push(format!(
+            "has statement {sequence} of operator {}, with the servers [{}], the addresses [{}] and {}",
+            statement.operator.short(),
+            servers.join(", "),
+            addresses.join(", "),
+            counted_len(ended_logs.len(), "ended log"),
+        ));
+    }
+    lines
 }
 
 /// Takes a descriptor with another fingerprint. An operator can edit that file, but a member has been sent it.

@@ -1,0 +1,142 @@
+//! Changes that reach the other operators through their running nodes.
+
+use std::fs;
+use std::io::Write as _;
+use std::process::Stdio;
+
+use zipnet_link::connection::offer::Offer;
+
+use super::Folder;
+use super::independent::founded;
+use crate::support::{reserved_address, until_fits};
+use crate::tool::descriptor::init::start;
+
+const NODES: [(&str, &str); 4] = [("o0", "server"), ("o1", "server"), ("o2", "server"), ("g", "aggregator")];
+
+/// Like [`founded`], for nodes that can run from their folders. The members are `m0` to `m5`, and never start.
+fn on_loopback() -> Folder {
+    let scratch = tempfile::tempdir().unwrap();
+    let world = Folder { path: scratch.path().to_owned(), _scratch: scratch };
+    for n in 0..3 {
+        world.request(&format!("o{n}"), &format!("server {} --key k{n}", reserved_address()));
+    }
+    world.request("g", &format!("aggregator {}", reserved_address()));
+    for n in 0..6 {
+        world.request(&format!("m{n}"), "client");
+    }
+
+    let members = String::from_iter((0..6).map(|n| format!(" m{n}.request")));
+    world.must(0, &format!("create o0 o0.request o1.request o2.request g.request{members}"));
+    for name in ["o1", "o2"] {
+        fs::copy(
+            world.file("o0/server/committee-secret"),
+            world.file(&format!("{name}/server/committee-secret")),
+        )
+        .unwrap();
+    }
+    for name in ["o1", "o2", "g"] {
+        world.must(0, &format!("apply {name} o0/deployment.toml"));
+    }
+    world
+}
+
+impl Folder {
+    /// Repeats a command until it prints this. Returns whether it then succeeded.
+    #[track_caller]
+    fn until_says(&self, arguments: &str, wanted: &str) -> bool {
+        let says =
+            |result: &Result<String, String>| result.as_ref().unwrap_or_else(|text| text).contains(wanted);
+        until_fits(wanted, || self.attempt(0, arguments), says).is_ok()
+    }
+
+    /// Whether a command succeeds when the operator types this.
+    fn succeeds_with(&self, arguments: &str, answer: &str) -> bool {
+        let mut command = self.on_machine(0, arguments);
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(answer.as_bytes()).unwrap();
+        child.wait().unwrap().success()
+    }
+}
+
+#[test]
+fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_late() {
+    let world = on_loopback();
+    let mut nodes = Vec::from(NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[])));
+    assert!(world.until_says("check o1 --peers", "Nothing needs to change"));
+
+    let removed = world.id("m4/client");
+    let printed = world.must(0, "remove o0 m4 m5");
+    assert!(printed.contains("apply FOLDER --from server-1"), "{printed}");
+    assert!(!world.read("o0/server/offer.toml").contains("m4"));
+    assert!(world.until_says("check o1", "server-1: offers a change that this folder lacks"));
+    assert!(!world.until_says("check o1 --peers", "No file changes"));
+    world.until_says("check o0", "server-2, server-3, aggregator-1: lacks a change");
+    let status = || world.ok("status --format json --state-dir ./g/aggregator/state").stdout;
+    until_fits("the aggregator's note", status, |status| status.contains("change-offered"));
+
+    let before = world.read("o1/deployment.toml");
+    let shown = world.attempt(0, "apply o1 --from server-1").unwrap_err();
+    for part in ["offered by server-1", &world.id("o0/server"), &removed, "pass --yes"] {
+        assert!(shown.contains(part), "`{part}` is not in: {shown}");
+    }
+    assert!(!world.succeeds_with("apply o1 --from server-1", "no\n"));
+    assert_eq!(world.read("o1/deployment.toml"), before);
+    assert!(world.succeeds_with("apply o1 --from server-1", "yes\n"));
+    assert!(!world.read("o1/server/allowed-clients").contains(&removed));
+
+    // The change travels on, also to an aggregator, and a server that has stopped is never taken to agree.
+    world.must(0, "apply g --from server-2 --yes");
+    world.until_says("check o0", "server-3: lacks a change");
+    drop(nodes.remove(2));
+    assert!(!world.until_says("check o0 --peers", "server-3: unknown at present"));
+    assert!(world.attempt(0, "apply o0 --from server-3").unwrap_err().contains("not linked"));
+    assert!(world.attempt(0, "apply o0 --from aggregator-1").unwrap_err().contains("is not a server"));
+}
+
+#[test]
+fn a_dishonest_offer_meets_the_guards_of_a_file() {
+    let world = on_loopback();
+    let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
+    let honest = Offer::parse(&world.read("o0/server/offer.toml")).unwrap();
+    let before = world.read("o1/deployment.toml");
+
+    let sybils = String::from_iter(["11", "22", "33"].map(|byte| format!("'{}',", byte.repeat(32))));
+    for (old, new, cause) in [
+        ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
+        ("members = [", &format!("members = [{sybils}"), "admits 3 clients at once"),
+        ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
+        ("schema = 2", "\u{1b}[2J", "failed to get the description of server-1"),
+    ] {
+        // It keeps its revision, so only the text gives it away.
+        let text = honest.description.as_ref().unwrap().replace(old, new);
+        world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+        assert!(!world.until_says("apply o1 --from server-1 --yes", cause));
+        assert_eq!(world.read("o1/deployment.toml"), before);
+    }
+    assert!(world.until_says("check o1", "server-1: offers an unusable description"));
+}
+
+#[test]
+fn without_a_running_node_the_other_operators_are_unknown() {
+    let world = founded();
+    let printed = world.must(1, "check o1");
+    assert!(printed.contains("server-1, server-3, aggregator-1: unknown"), "{printed}");
+    assert!(!printed.contains("Nothing needs to change"), "{printed}");
+    assert!(world.attempt(1, "check o1 --peers").is_err());
+    assert!(world.attempt(1, "apply o1 --from server-1 --yes").unwrap_err().contains("as a file"));
+}
+
+#[test]
+fn a_lost_key_is_replaced_by_a_pending_one() {
+    let world = founded();
+    let (old, new) = (world.id("m5/client"), world.request("again", "client"));
+    assert!(world.attempt(0, "rotate o0 m5 --pending --request m5.request --force").is_err());
+    assert!(world.attempt(0, "remove o0 m4 server-2").unwrap_err().contains("on its own"));
+
+    world.must(0, "rotate o0 m5 --pending --request again.request");
+    world.must(1, "apply o1 o0/deployment.toml");
+    for list in ["o0", "o1"].map(|name| world.read(&format!("{name}/server/allowed-clients"))) {
+        assert!(list.contains(&format!("#zipnet:pending {new}")) && !list.contains(&old), "{list}");
+    }
+}
