@@ -3,10 +3,11 @@
 import asyncio
 import contextlib
 import os
+import re
 import shlex
 import signal
 import sys
-from asyncio.subprocess import DEVNULL, PIPE, STDOUT
+from asyncio.subprocess import PIPE, STDOUT
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -35,18 +36,20 @@ class Host:
             "DESTDIR": str(layout.root),
             "HOME": str(layout.path("/root/")),
         }
+        # The operator agrees to a change that another one offers.
+        answer = b"yes\n" if re.search(r"deployment apply .*--from ", command) else b""
         shell = await asyncio.create_subprocess_exec(
             *("bash", "--norc", "-euo", "pipefail", "-c", script),
             env=variables | environment,
             cwd=folder,
-            stdin=DEVNULL,
+            stdin=PIPE,
             stdout=PIPE,
             stderr=STDOUT,
             start_new_session=True,
         )
         try:
             async with asyncio.timeout(COMMAND_SECONDS):
-                output, _ = await shell.communicate()
+                output, _ = await shell.communicate(answer)
         except TimeoutError:
             raise Failure(f"{layout.host}$ {command}\ndid not end within {COMMAND_SECONDS} s") from None
         finally:

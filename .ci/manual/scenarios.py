@@ -16,9 +16,9 @@ from .staging import Staging
 # Verbs for what happens to an operator. They need no command.
 EVENTS = {"crash", "partition", "heal", "wait"}
 COMMANDS = {
-    "start": r"systemctl (start|restart|enable --now)|image boot| --start|--install-service",
-    "stop": r"systemctl (stop|restart|disable --now)|deployment retire",
-    "restart": r"systemctl (--user )?restart|--install-service",
+    "start": r"systemctl (start|restart|enable --now)|image boot| --start| --restart|--install-service",
+    "stop": r"systemctl (stop|restart|disable --now)| --restart|deployment retire",
+    "restart": r"systemctl (--user )?restart| --restart|--install-service",
     # In scenarios, an upgrade also sets the round parameters.
     "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--row-bytes",
     "wipe": r"deployment retire|(mv|rm -r) /var/lib/private/zipnet/",
