@@ -54,7 +54,7 @@ enum Command {
     /// With --live, the same procedures run on real processes on this machine, in real time. What only a simulation can
     /// control (disks, clocks, other builds, Byzantine nodes) is skipped, and the summary lists it. A scenario that
     /// depends on it, or on something that cannot be observed from outside, is inconclusive.
-    Run(RunFlags),
+    Run(Box<RunFlags>),
     /// Simulate the slot and coded layouts at several loads, and plot the share of messages that land.
     ///
     /// Simulates 240-byte messages at each load, with all properties checked. Load is the payload offered in a round, in percent
@@ -194,7 +194,7 @@ pub fn main(embedded: &'static Embedded) -> Exit {
 /// Runs a command. `Err` is the exit code of one that ended early and has printed why.
 fn execute(command: Command) -> Result<Exit, Exit> {
     match command {
-        Command::Run(flags) => run::run(flags),
+        Command::Run(flags) => run::run(*flags),
         Command::Delivery(flags) => delivery::run(&flags),
         Command::Init(flags) => Ok(init::run(&flags)),
         Command::Branch(flags) => flags.run(),
