@@ -118,6 +118,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         return keep::change(&path, period, environment).await.map(|()| 0);
     }
 
+    let is_resumed = source.is_none();
     // The guards below treat the folder's own descriptor as if the member had named it.
     let (source, given) = match source {
         Some(source) => (source.clone(), given.cloned()),
@@ -187,7 +188,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if unconfirmed.is_some() {
         terminal::to_stdout(&format!("instance: {instance}\n\n"));
     } else {
-        introduce(&descriptor, expected.is_some());
+        // The client follows later statements, so the sequences of a stored descriptor may be behind without harm.
+        introduce(&descriptor, expected.is_some() || is_resumed);
     }
     match folder.write_request(&membership.request) {
         Ok(request) => show_request(&request),
@@ -262,6 +264,7 @@ fn request(locations: &Locations, path: &Path, instance: &str, copy: Option<&Pat
         "peer id: {peer}\n\
          Send the operators this file under your name. It holds no secret:\n  {}\n\
          If the instance already runs, they admit you with `add client --pending`.\n\
+         If you have lost your secret, they replace it with `rotate --pending`.\n\
          With the descriptor, and its fingerprint from an operator whom you trust, run:\n  \
          zipnet join descriptor.json --fingerprint DIGITS{option}\n",
         word(copy.unwrap_or(&path.join(folder::REQUEST)))

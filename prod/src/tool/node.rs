@@ -195,7 +195,7 @@ fn instance_parent(
     environment: &BTreeMap<String, String>,
 ) -> Result<(String, PathBuf), CliError> {
     let instance =
-        instance.ok_or_else(|| "select a node with --state-dir FOLDER or --instance NAME".to_owned())?;
+        instance.ok_or_else(|| "select a node with --state-dir FOLDER or --instance NAME. In a node's folder, pass --state-dir state".to_owned())?;
     let parent = instance_folder(environment, &instance)?;
     Ok((instance, parent))
 }

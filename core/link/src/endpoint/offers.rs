@@ -30,7 +30,7 @@ pub(super) struct Offers {
     edition: u64,
     listed: BTreeMap<PeerId, Role>,
     /// On an aggregator: the servers that a statement has dropped last. A replaced server offers its own removal after
-    /// that statement.
+    /// that statement. They are forgotten when this node's operator applies a change.
     replaced: BTreeSet<PeerId>,
     received: BTreeMap<PeerId, Offer>,
 }
@@ -57,6 +57,7 @@ impl Offers {
         if offer != self.own {
             self.own = offer;
             self.edition += 1;
+            self.replaced.clear();
         }
     }
 
@@ -109,11 +110,13 @@ impl<H: Host> Endpoint<H> {
         let is_limited = self.host.checks().enforce(Check::OffersListed);
         let listeners = Vec::from_iter(self.links.listeners().map(|(peer, hello)| (*peer, hello.role)));
         for (peer, role) in listeners {
-            if is_limited && self.offers.listed.get(&peer) != Some(&role) {
-                continue;
-            }
             let Some(entry) = self.links.link_mut(&peer) else { continue };
-            if self.offers.is_due(entry.offers, now) {
+            if is_limited && self.offers.listed.get(&peer) != Some(&role) {
+                // A peer that is no longer listed would otherwise take the last offer for the current one.
+                if entry.offers.sent.take().is_some() {
+                    self.links.send_on_v2(&peer, &Frame::Offer(None));
+                }
+            } else if self.offers.is_due(entry.offers, now) {
                 entry.offers.sent = Some(Sent { edition: self.offers.edition, at: now });
                 entry.offers.owes_answer = false;
                 self.links.send_on_v2(&peer, &self.offers.frame(self.own.role));
@@ -153,7 +156,8 @@ impl<H: Host> Endpoint<H> {
         let replaced = offers.replaced.iter().filter(|peer| offers.received.contains_key(peer));
         let known = |(peer, role): (&PeerId, &Role)| {
             let is_current = self.links.link(peer).is_some_and(|entry| entry.offers.has_received);
-            (*peer, PeerOffer { role: *role, offer: offers.received.get(peer).cloned(), is_current })
+            let offer = offers.received.get(peer).cloned();
+            (*peer, PeerOffer { role: *role, offer, is_current, is_replaced: offers.replaced.contains(peer) })
         };
         offers.listed.iter().chain(replaced.map(|peer| (peer, &Role::Server))).map(known).collect()
     }

@@ -857,7 +857,7 @@ fn a_server_with_too_many_unlisted_clients_names_the_remedy() {
     let view = View { unlisted_clients: Some(17), refused_max: 16, ..healthy() };
     let [cause] = &causes(&view)[..] else { panic!("{:?}", causes(&view)) };
     assert!(cause.contains("17 registered clients are not in its ZIPNET_ALLOWED_CLIENTS"), "{cause}");
-    assert!(cause.contains("quota of 16") && cause.ends_with("give the aggregator a list without them"));
+    assert!(cause.contains("quota of 16") && cause.contains("if they were removed"));
 }
 
 #[test]

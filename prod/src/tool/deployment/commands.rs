@@ -116,17 +116,21 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     } else if name == "publish" {
         publish::resume(&deployment, &mut steps);
     }
-    let restarts = name == "apply" && matches.get_flag("restart");
-    let installs = restarts || matches.get_flag("install") || matches.get_flag("start");
+    let may_restart = name == "apply" && matches.get_flag("restart");
+    let installs = may_restart || matches.get_flag("install") || matches.get_flag("start");
     // The author of a description can cause steps, by leaving out a server that a statement names.
     let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
+    if let Some(origin) = &origin {
+        terminal::to_stdout(&format!("{origin}\n\n"));
+        apply::refuse_unsigned_server(&deployment.risks)?;
+    }
     consent(&deployment, matches, is_received)?;
 
     let rehearsal = rehearse::write(&deployment, &steps, matches)?;
     let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };
     let mut own_steps = steps.clone();
-    let restarts = if restarts { restart::take(&deployment, &mut own_steps, &due)? } else { Vec::new() };
+    let restarts = if may_restart { restart::take(&deployment, &mut own_steps, &due)? } else { Vec::new() };
     deployment.describe(&own_steps, &due);
 
     // The author of a change has announced the interruptions that this folder has no part in.
@@ -138,9 +142,8 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     terminal::to_stdout(&forecast(&deployment, &steps, applies));
 
     let is_dry = matches.get_flag("dry-run");
-    if let Some(origin) = &origin {
-        let changes = deployment.report.text(deployment.files.root(), true);
-        terminal::to_stdout(&format!("{origin}\n\n{changes}"));
+    if origin.is_some() {
+        terminal::to_stdout(&deployment.report.text(deployment.files.root(), true));
         if !is_dry && deployment.next != deployment.applied {
             apply::confirm(matches)?;
         }

@@ -90,7 +90,7 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
     world.until_says("check o0", "server-3: lacks a change");
     drop(nodes.remove(2));
     assert!(!world.until_says("check o0 --peers", "server-3: unknown at present"));
-    assert!(world.attempt(0, "apply o0 --from server-3").unwrap_err().contains("not linked"));
+    assert!(world.attempt(0, "apply o0 --from server-3").unwrap_err().contains("down or unreachable"));
     assert!(world.attempt(0, "apply o0 --from aggregator-1").unwrap_err().contains("is not a server"));
 }
 
@@ -106,6 +106,8 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
         ("members = [", &format!("members = [{sybils}"), "admits 3 clients at once"),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
+        ("revisions = [", "revisions = [['junk', 1],", "entries that this release does not know"),
+        ("[descriptor]", "[descriptor]\njunk = 1", "entries that this release does not know"),
         ("schema = 2", "\u{1b}[2J", "failed to get the description of server-1"),
     ] {
         // It keeps its revision, so only the text gives it away.
@@ -115,6 +117,40 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         assert_eq!(world.read("o1/deployment.toml"), before);
     }
     assert!(world.until_says("check o1", "server-1: offers an unusable description"));
+
+    let offer = |old: &str, new: &str| {
+        let text = honest.description.as_ref().unwrap().replace(old, new);
+        world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+    };
+    offer("revisions = [", "revisions = [['max_absent', 9000],");
+    world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
+    offer("removed = [", &format!("removed = [{{ id = '{}', changes = 2 }},", world.id("m0/client")));
+    world.until_says("apply o1 --from server-1 --dry-run", "claims that");
+    offer(
+        "nodes = [",
+        &format!("nodes = [{{ name = 'server-9', address = 'a.test:1', id = '{}' }},", "11".repeat(32)),
+    );
+    assert!(!world.until_says("apply o1 --from server-1 --force", "Only a file can add such a server"));
+}
+
+#[test]
+fn a_server_that_is_no_longer_listed_does_not_keep_the_last_answer() {
+    let world = on_loopback();
+    let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
+    assert!(world.until_says("check o2 --peers", "Nothing needs to change"));
+
+    world.edit("o0/server/allowed-servers", |list| list.replace(&world.id("o2/server"), &"11".repeat(32)));
+    assert!(!world.until_says("check o2 --peers", "server-1: unknown"));
+}
+
+#[test]
+fn simultaneous_changes_of_one_setting_are_named() {
+    let world = founded();
+    world.must(0, "set o0 --round-period 2s");
+    world.must(1, "set o1 --round-period 4s");
+    assert!(
+        world.must(1, "apply o1 o0/deployment.toml").contains("replaces your own change of round_period")
+    );
 }
 
 #[test]

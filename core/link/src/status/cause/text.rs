@@ -93,8 +93,8 @@ impl fmt::Display for Cause {
                 f,
                 "this server takes part in no round: {clients} registered clients are not in its \
                  ZIPNET_ALLOWED_CLIENTS or have invalid bundles, and either that exceeds its quota of {quota} \
-                 exclusions, refusals included, or too few would remain: add them to this server's list, or \
-                 give the aggregator a list without them"
+                 exclusions, refusals included, or too few would remain: if they were removed, the other servers \
+                 and the aggregator must apply that too; otherwise, add them to this server's list"
             ),
             Self::TooFewCounted(Shortfall { round, counted, floor }) => write!(
                 f,

@@ -13,7 +13,7 @@ use zipnet_node::config::Warning;
 use zipnet_node::descriptor::parse_statement;
 
 use super::arguments::subcommand;
-use super::offers::{self, Offered};
+use super::offers;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described};
 use crate::tool::deployment::files::own_key::OWN_KEY;
@@ -21,6 +21,7 @@ use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::receive;
+use crate::tool::deployment::rules::plan::risk::Risk;
 use crate::{digits, flags, terminal};
 
 pub(crate) fn command() -> Command {
@@ -39,7 +40,7 @@ pub(crate) fn command() -> Command {
         "Merge the description that this server offers to your running node, after showing the change and asking",
     ))
     .group(ArgGroup::new("source").args(["file", "from"]))
-    .arg(flags::switch("yes").requires("from").help("Do not ask"))
+    .arg(flags::switch("yes").requires("from").conflicts_with("force").help("Do not ask, whatever is offered by now"))
     .arg(
         flags::switch("restart")
             .conflicts_with("dry-run")
@@ -86,8 +87,8 @@ pub(crate) async fn run(
 
     let mut origin = None;
     if let Some(server) = matches.get_one::<String>("from") {
-        let Offered { text, description, origin: whose } = offers::fetch(&deployment, server).await?;
-        merge(&mut deployment, &description, &file::warnings(&text), "the offer", matches)?;
+        let (description, whose) = offers::fetch(&deployment, server).await?;
+        merge(&mut deployment, &description, &[], "the offer", matches)?;
         for line in receive::particulars(&deployment.applied, &deployment.next) {
             deployment.report.note("the offer", &terminal::one_line(&line));
         }
@@ -141,6 +142,14 @@ fn merge(
         receive::merge(&deployment.applied, &deployment.next, other, keeps_settings, &deployment.holder());
     deployment.accept(merged.context(format!("failed to use {source}"))?);
     Ok(())
+}
+
+/// No flag accepts this risk from an offer, because a stolen server key would then add voters.
+pub(super) fn refuse_unsigned_server(risks: &[Risk]) -> Result<(), CliError> {
+    match risks.iter().find(|risk| matches!(risk, Risk::UnsignedServer(_))) {
+        Some(risk) => bail!("{risk}\nNothing was changed. Only a file can add such a server."),
+        None => Ok(()),
+    }
 }
 
 /// Fails unless the operator agrees to the change that was just shown.

@@ -20,10 +20,13 @@ use crate::tool::node::status::POLL;
 /// An offer takes about two seconds from one operator's command to the other nodes.
 const PATIENCE: Duration = Duration::from_secs(6);
 
+const NAME_LEN_MAX: usize = 80;
+const REASON_LEN_MAX: usize = 160;
+
 const NO_ANSWER: &str = "no server or aggregator of this folder answers. It must run here, with release 0.1.4 or later, and \
                          only root can ask a service";
 const NOT_LINKED: &str =
-    "it is not linked with your node, runs release 0.1.3, or has not applied a description since";
+    "it is down or unreachable, runs release 0.1.3, or has not run apply since its upgrade";
 
 /// What the running nodes of this folder know together.
 #[derive(Default)]
@@ -31,14 +34,6 @@ struct Answers {
     /// By folder: what each node that has answered offers itself.
     own: BTreeMap<String, Option<Offer>>,
     peers: BTreeMap<PeerId, PeerOffer>,
-}
-
-/// The description that a server offers.
-pub(super) struct Offered {
-    pub(super) text: String,
-    pub(super) description: Description,
-    /// Says whose it is.
-    pub(super) origin: String,
 }
 
 impl Answers {
@@ -70,20 +65,25 @@ impl Answers {
     }
 }
 
-/// Adds to the report how each server and aggregator of another folder compares with this one.
+/// Adds to the report how each node of another folder compares with this one.
 pub(super) async fn compare(deployment: &mut Deployment) {
     let has = |kind| deployment.active(kind).next().is_some();
-    if !deployment.is_independent() || ![Kind::Server, Kind::Aggregator, Kind::Relay].into_iter().any(has) {
+    let is_other = |node: &&Node| deployment.folder(node.peer).is_none();
+    let others = Vec::from_iter(deployment.next.nodes.iter().filter(is_other).cloned());
+    if others.is_empty() || ![Kind::Server, Kind::Aggregator, Kind::Relay].into_iter().any(has) {
         return;
     }
-    // Only a server is linked with the aggregators.
-    let last_kind = if has(Kind::Server) { Kind::Aggregator } else { Kind::Server };
-    let is_other = |node: &&Node| node.kind <= last_kind && deployment.folder(node.peer).is_none();
-    let others = Vec::from_iter(deployment.next.nodes.iter().filter(is_other).cloned());
+    // A server exchanges offers with servers and aggregators, an aggregator with servers, and a relay with nobody.
+    let askable: &[Kind] = match (has(Kind::Server), has(Kind::Aggregator)) {
+        _ if !deployment.is_independent() => &[],
+        (true, _) => &[Kind::Server, Kind::Aggregator],
+        (false, true) => &[Kind::Server],
+        (false, false) => &[],
+    };
 
     let answers = Answers::ask(deployment).await;
     let applied = deployment.applied.revision().digest;
-    for (folder, own) in &answers.own {
+    for (folder, own) in answers.own.iter().filter(|_| !askable.is_empty()) {
         if own.as_ref().is_none_or(|offer| offer.revision.digest != applied) {
             let note = "does not tell the other nodes of this description yet: run apply, with --install for a service";
             deployment.report.note(folder, note);
@@ -91,7 +91,11 @@ pub(super) async fn compare(deployment: &mut Deployment) {
     }
 
     for node in others {
-        let difference = difference(&deployment.next, &node, &answers);
+        let difference = if askable.contains(&node.kind) {
+            difference(&deployment.next, &node, &answers)
+        } else {
+            Some("unknown, because this folder's nodes cannot ask it".to_owned())
+        };
         let agrees = difference.is_none();
         let state = difference.unwrap_or_else(|| "the same description".to_owned());
         deployment.report.peer(&node.name, state, agrees);
@@ -106,11 +110,9 @@ fn difference(own: &Description, node: &Node, answers: &Answers) -> Option<Strin
     };
     let Comparison { is_ahead, is_behind } = match &offer.description {
         None => own.revision().compare_peer(offer.revision),
-        Some(text) => match Description::parse(text).and_then(|theirs| own.compare_peer(&theirs)) {
-            Ok(comparison) => comparison,
-            Err(reason) => {
-                return Some(format!("offers an unusable description: {}", one_line(&reason.to_string())));
-            }
+        Some(text) => match examine(own, text) {
+            Ok((_, comparison)) => comparison,
+            Err(reason) => return Some(format!("offers an unusable description: {reason}")),
         },
     };
 
@@ -119,7 +121,7 @@ fn difference(own: &Description, node: &Node, answers: &Answers) -> Option<Strin
         parts.push(format!("offers a change that this folder lacks: see apply --from {}", node.name));
     } else if is_ahead {
         parts.push(format!(
-            "says that it has a change that this folder lacks: ask its operator for {}",
+            "says that it has a change that this folder lacks. If no server offers it, ask its operator for {}",
             file::NAME
         ));
     }
@@ -131,47 +133,72 @@ fn difference(own: &Description, node: &Node, answers: &Answers) -> Option<Strin
     (!parts.is_empty()).then(|| parts.join("; "))
 }
 
-/// The description that the named server offers. It waits briefly for one that has a change, which may be on its way.
-pub(super) async fn fetch(deployment: &Deployment, written: &str) -> Result<Offered, CliError> {
-    let (server, origin) = find_server(deployment, written)?;
-    let name = deployment.name(server);
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let answers = Answers::ask(deployment).await;
-        let is_last_try = answers.own.is_empty() || Instant::now() >= deadline;
-
-        match read(&deployment.next, &answers, server) {
-            Ok((offered, has_change)) if has_change || is_last_try => {
-                return Ok(Offered { origin, ..offered });
-            }
-            Err(reason) if is_last_try => {
-                let advice =
-                    format!("name another server that has the change, or get {} as a file", file::NAME);
-                return Err(reason)
-                    .context(format!("failed to get the description of {name}"))
-                    .advice(advice);
-            }
-            Ok(_) | Err(_) => tokio::time::sleep(POLL).await,
-        }
+/// Parses a peer's text, and compares it with `own`. It refuses what no server's operator has written with `apply`.
+fn examine(own: &Description, text: &str) -> Result<(Description, Comparison), String> {
+    let theirs = Description::parse(text).map_err(brief)?;
+    if !file::warnings(text).is_empty() || theirs.has_unknown_revision() {
+        return Err("it has entries that this release does not know".to_owned());
     }
+    if theirs.nodes.iter().any(|node| node.name.len() > NAME_LEN_MAX) {
+        return Err(format!("a node's name has more than {NAME_LEN_MAX} characters"));
+    }
+
+    let comparison = own.compare_peer(&theirs).map_err(brief)?;
+    Ok((theirs, comparison))
 }
 
-/// Also returns whether the offer has a change that `own` lacks.
-fn read(own: &Description, answers: &Answers, server: PeerId) -> Result<(Offered, bool), CliError> {
+/// A reason may quote a peer's text, which must not look like further lines of a report.
+fn brief(reason: impl ToString) -> String {
+    let reason = one_line(&reason.to_string());
+    Vec::from_iter(reason.split_whitespace()).join(" ").chars().take(REASON_LEN_MAX).collect()
+}
+
+/// The description that the named server offers, and whose it is, in words. It waits briefly for one that has a change,
+/// which may be on its way.
+pub(super) async fn fetch(deployment: &Deployment, written: &str) -> Result<(Description, String), CliError> {
+    let (server, mut origin) = find_server(deployment, written)?;
+    let deadline = Instant::now() + PATIENCE;
+    let (answers, offered) = loop {
+        let answers = Answers::ask(deployment).await;
+        let offered = read(&deployment.next, &answers, server);
+        let has_change = offered.as_ref().is_ok_and(|(_, comparison)| comparison.is_ahead);
+        if has_change || answers.own.is_empty() || Instant::now() >= deadline {
+            break (answers, offered);
+        }
+        tokio::time::sleep(POLL).await;
+    };
+
+    let remedy =
+        if answers.own.is_empty() { "start your node" } else { "name another server that has the change" };
+    let (description, _) = offered
+        .context(format!("failed to get the description of {}", deployment.name(server)))
+        .advice(format!("{remedy}, or get {} as a file", file::NAME))?;
+
+    let known = answers.peers.get(&server);
+    if known.is_some_and(|known| known.is_replaced) || !deployment.applied.pins().contains(&server) {
+        origin.push("That server is being replaced. If its key was stolen, do not apply this.".to_owned());
+    }
+    if known.is_some_and(|known| !known.is_current) {
+        origin.push("It is from an earlier link, so that server may offer something else by now.".to_owned());
+    }
+    Ok((description, origin.join("\n")))
+}
+
+fn read(own: &Description, answers: &Answers, server: PeerId) -> Result<(Description, Comparison), CliError> {
     let (offer, is_current) = answers.of(server)?;
-    let Some(text) = offer.description.clone() else {
+    let Some(text) = &offer.description else {
         bail!("it has more than the {DESCRIPTION_LEN_MAX} bytes that a server offers");
     };
-    let description = Description::parse(&text).map_err(|reason| one_line(&reason.to_string()))?;
-    let has_change = own.compare_peer(&description).map_err(|reason| one_line(&reason.to_string()))?.is_ahead;
-    if !has_change && !is_current {
+
+    let (description, comparison) = examine(own, text)?;
+    if !comparison.is_ahead && !is_current {
         bail!("{NOT_LINKED}");
     }
-    Ok((Offered { text, description, origin: String::new() }, has_change))
+    Ok((description, comparison))
 }
 
-/// The server with this name, and whose it is. Both come from the applied description, and never from an offer.
-fn find_server(deployment: &Deployment, written: &str) -> Result<(PeerId, String), CliError> {
+/// The server with this name, and lines that say whose it is. Both come from this folder, and never from an offer.
+fn find_server(deployment: &Deployment, written: &str) -> Result<(PeerId, Vec<String>), CliError> {
     let select::Selected { name, kind, peer, .. } = select::find(deployment, written)?;
     let (Kind::Server, Some(server)) = (kind, peer) else {
         bail!(
@@ -192,8 +219,5 @@ fn find_server(deployment: &Deployment, written: &str) -> Result<(PeerId, String
 
     let mut lines = vec![format!("This is offered by {name}."), format!("  server:   {server}")];
     lines.extend(operators.iter().map(|key| format!("  operator: {key}")));
-    if !applied.pins().contains(&server) {
-        lines.push("That server is being replaced. If its key was stolen, do not apply this.".to_owned());
-    }
-    Ok((server, lines.join("\n")))
+    Ok((server, lines))
 }

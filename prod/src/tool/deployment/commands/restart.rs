@@ -59,12 +59,13 @@ pub(super) fn take(
 }
 
 pub(super) async fn all(restarts: &[Restart]) -> Result<(), CliError> {
-    for restart in restarts {
+    for (done, restart) in restarts.iter().enumerate() {
+        let left = Vec::from_iter(restarts[done..].iter().map(|restart| restart.unit.as_str())).join(", ");
         restart
             .run()
             .await
             .context("the change is installed, but restarting has failed")
-            .advice(format!("when the cause is gone, run systemctl restart {}", restart.unit))?;
+            .advice(format!("when the cause is gone, run systemctl restart for {left}"))?;
     }
     Ok(())
 }

@@ -20,7 +20,7 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::agreement::{self, Change};
 use crate::tool::deployment::rules::plan::operators::turnover;
-use crate::tool::deployment::rules::plan::{Effect, Step};
+use crate::tool::deployment::rules::plan::{Effect, Step, review};
 use crate::tool::deployment::rules::words::names;
 use crate::tool::descriptor::FILE as DESCRIPTOR;
 use crate::tool::join::DISCARDS;
@@ -275,7 +275,7 @@ impl Deployment {
 
         let text = format!(
             "Tell the other operators what you have changed.{} Each runs this, and follows the steps that it prints. \
-             For a relay, for release 0.1.3, or while {server} is down, give them {DESCRIPTION} in place of --from:",
+             For a relay, for release 0.1.3, or if that fails, give them {DESCRIPTION} in place of --from:",
             if self.needs_force() { " They must confirm it with --force." } else { "" }
         );
         all.push((text, command));
@@ -284,7 +284,9 @@ impl Deployment {
 
     /// Whether the other operators must confirm more than a fingerprint.
     fn needs_force(&self) -> bool {
-        agreement::changes(&self.applied, &self.next).iter().any(|change| *change != Change::Fingerprint)
+        let changes = agreement::changes(&self.applied, &self.next);
+        changes.iter().any(|change| *change != Change::Fingerprint)
+            || review::large_turnover(&self.applied, &self.next).next().is_some()
     }
 
     fn share(&self) -> Vec<Words> {

@@ -16,6 +16,7 @@ use zipnet_facts::variable::{GroupSize, MAX_ABSENT};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 
+pub(crate) use self::edit::PENDING;
 use super::error::Error;
 use super::node::{self, Kind, Node};
 use super::settings::SHARED;

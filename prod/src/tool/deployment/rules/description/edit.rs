@@ -12,7 +12,7 @@ use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::descriptor::adoption::adopt;
 
 /// The key in [`Description::revisions`] that shows that the operators admit members as pending.
-pub(super) const PENDING: &str = "pending";
+pub(crate) const PENDING: &str = "pending";
 
 impl Description {
     /// Adds a member that does not count yet. A present member stays as it is.

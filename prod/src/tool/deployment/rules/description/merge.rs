@@ -4,21 +4,40 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::types::id::PeerId;
 
 use super::Description;
+use super::edit::PENDING;
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
 
 pub(super) fn address_key(node: &Node) -> String {
-    format!("address of {}", node.peer.short())
+    address_key_of(node.peer)
+}
+
+fn address_key_of(peer: PeerId) -> String {
+    format!("address of {}", peer.short())
 }
 
 impl Description {
     /// The keys in [`Self::revisions`] of the settings and addresses that differ.
     pub(crate) fn other_settings(&self, other: &Self) -> BTreeSet<String> {
+        let fields = self.compare_descriptors(other);
+        let has_moved = |node: &&Node| self.move_since(other, node.peer).is_some();
+        let shared =
+            SHARED.iter().filter(|it| self.settings.get(it.variable) != other.settings.get(it.variable));
+        let fields = fields.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned());
+        fields
+            .chain(shared.map(|it| it.key()))
+            .chain(self.nodes.iter().filter(has_moved).map(address_key))
+            .collect()
+    }
+
+    /// The keys of the descriptor's fields, each with whether the other copy has another value.
+    fn compare_descriptors(&self, other: &Self) -> [(&'static str, bool); 9] {
         let (own, theirs) = (&self.descriptor, &other.descriptor);
-        let fields = [
+        [
             ("archives", own.archives != theirs.archives),
             ("attestation", own.attestation != theirs.attestation),
             ("client_settings", self.further_client_settings().ne(other.further_client_settings())),
@@ -28,15 +47,17 @@ impl Description {
             ("operators", own.operators.sequences().keys().ne(theirs.operators.sequences().keys())),
             ("parameters", own.params != theirs.params),
             ("universe", own.universe != theirs.universe),
-        ];
-        let has_moved = |node: &&Node| self.move_since(other, node.peer).is_some();
-        let shared =
-            SHARED.iter().filter(|it| self.settings.get(it.variable) != other.settings.get(it.variable));
-        let fields = fields.into_iter().filter(|(_, differs)| *differs).map(|(key, _)| key.to_owned());
-        fields
-            .chain(shared.map(|it| it.key()))
-            .chain(self.nodes.iter().filter(has_moved).map(address_key))
-            .collect()
+        ]
+    }
+
+    /// Whether a key of [`Self::revisions`] belongs to no setting, and to no present or removed node.
+    pub(crate) fn has_unknown_revision(&self) -> bool {
+        let peers = self.nodes.iter().map(|node| node.peer).chain(self.removals.keys().copied());
+        let mut known = BTreeSet::from_iter(peers.map(address_key_of));
+        known.extend(self.compare_descriptors(self).map(|(key, _)| key.to_owned()));
+        known.extend(SHARED.map(|shared| shared.key()));
+        known.insert(PENDING.to_owned());
+        self.revisions.keys().any(|key| !known.contains(key))
     }
 
     /// The descriptor's client settings that do not follow [`Self::settings`].

@@ -61,7 +61,12 @@ impl Description {
         let removals = Vec::from_iter(self.removals.iter().map(|(peer, removal)| (peer, removal.changes)));
         let statements = |operators: &Operators| Vec::from_iter(operators.statements().map(|it| it.digest()));
 
+        // A higher count wins a later merge, so it is a difference even where the values agree.
+        let revisions =
+            Vec::from_iter(self.revisions.iter().filter(|(key, count)| *key != PENDING && **count > 0));
+
         let content = json!({
+            "revisions": revisions,
             "nodes": Kind::ALL.map(nodes_of),
             "members": self.members,
             "removals": removals,

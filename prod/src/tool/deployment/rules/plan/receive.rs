@@ -8,10 +8,10 @@ use super::agreement::{self, Change};
 use super::operators::turnover;
 use super::review::{self, Holder};
 use super::risk::Risk;
-use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::description::{Description, PENDING};
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::names;
+use crate::tool::deployment::rules::words::{names, short_ids};
 
 pub(crate) struct Received {
     pub(crate) description: Description,
@@ -32,8 +32,12 @@ pub(crate) fn merge(
     if let Some(key) = (&known.other_settings(applied) & &differing).pop_first() {
         return Err(Error::UnappliedEdit(key));
     }
-    let (mut merged, kept) =
-        (known.clone(), if keeps_settings { differing } else { other.older_settings(known) });
+    let kept = if keeps_settings { differing.clone() } else { other.older_settings(known) };
+    let is_simultaneous =
+        |key: &String| known.revisions.get(key).is_some_and(|own| other.revisions.get(key) == Some(own));
+    let conflicting = Vec::from_iter((&differing - &kept).into_iter().filter(is_simultaneous));
+
+    let mut merged = known.clone();
     merged.merge(other, &kept)?;
     let mut received = replace(known, merged, &Holder { is_central: false, ..holder.clone() })?;
     // With equal revisions, the other operator has not seen this list, and so has not removed anything from it.
@@ -47,8 +51,29 @@ pub(crate) fn merge(
     }
     if !kept.is_empty() {
         received.notes.push(format!(
-            "keeps its own {}. Give this copy to the other operator",
+            "keeps its own {}, which the other operator has yet to apply",
             names(&Vec::from_iter(kept))
+        ));
+    }
+    let outcounted = Vec::from_iter(
+        known
+            .members
+            .iter()
+            .copied()
+            .filter(|member| other.is_removed(*member) && received.description.members.contains(member)),
+    );
+    if !outcounted.is_empty() {
+        received.notes.push(format!(
+            "keeps {}, although the other copy has removed it, because this folder counts a later admission. If that is \
+             wrong, remove it here too",
+            short_ids(&outcounted)
+        ));
+    }
+    if !conflicting.is_empty() {
+        received.notes.push(format!(
+            "replaces your own change of {}, which was made at the same time. Agree on one value: if both of you apply \
+             the other's, you only exchange them",
+            names(&conflicting)
         ));
     }
     Ok(received)
@@ -108,9 +133,36 @@ pub(crate) fn replace(
 pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<String> {
     let mut lines = Vec::new();
     for (peer, removal) in &after.removals {
-        if before.removals.get(peer) != Some(removal) && after.is_removed(*peer) {
+        if before.removals.get(peer) == Some(removal) {
+            continue;
+        }
+        if after.is_removed(*peer) {
             let kind = before.kind_of(*peer).map_or("an id that is not listed here,", Kind::name);
             lines.push(format!("removes {kind} {peer}"));
+        } else {
+            lines.push(format!(
+                "claims that {peer} was removed and admitted again, which overrides a removal by anybody else"
+            ));
+        }
+    }
+
+    let changed = after.other_settings(before);
+    for (key, count) in &after.revisions {
+        let rise = count.saturating_sub(before.revisions.get(key).copied().unwrap_or(0));
+        if rise > u32::from(changed.contains(key) || key == PENDING) {
+            let changes = counted_len(rise as usize, "change");
+            lines.push(format!(
+                "claims {changes} of {key} that you have not seen, which override as many by anybody else"
+            ));
+        }
+    }
+
+    for node in &before.nodes {
+        if let Some(renamed) = after.node(node.peer).filter(|it| it.name != node.name) {
+            lines.push(format!(
+                "takes the name {} from the node that has it now, which becomes {}",
+                node.name, renamed.name
+            ));
         }
     }
 
@@ -125,12 +177,15 @@ pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<Stri
         let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
         let servers = Vec::from_iter(servers.iter().map(|server| after.name(*server)));
         let addresses = Vec::from_iter(addresses.values().map(String::as_str));
+        let ends = match ended_logs.len() {
+            0 => String::new(),
+            count => format!(", and declares {}", counted_len(count, "ended log")),
+        };
         lines.push(format!(
-            "has statement {sequence} of operator {}, with the servers [{}], the addresses [{}] and {}",
+            "has statement {sequence} of operator {}, with the servers [{}] and the addresses [{}]{ends}",
             statement.operator.short(),
             servers.join(", "),
             addresses.join(", "),
-            counted_len(ended_logs.len(), "ended log"),
         ));
     }
     lines

@@ -68,7 +68,7 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
     risks
 }
 
-fn large_turnover(accepted: &Description, received: &Description) -> impl Iterator<Item = Risk> {
+pub(crate) fn large_turnover(accepted: &Description, received: &Description) -> impl Iterator<Item = Risk> {
     let check = |verb, peers: Vec<PeerId>, listed: usize| {
         let most = (listed / TURNOVER_DIVISOR).max(TURNOVER_MIN);
         (peers.len() > most).then_some(Risk::ManyMembers { verb, peers, listed })
