@@ -250,6 +250,14 @@ variables! {
     ADVERTISE = "ZIPNET_ADVERTISE", ALL, Holds::Address, Unset::Words("derived"),
         "Address at which other nodes reach this node, if it differs from the listen address",
         [Generated, Own, Never, Restart, Node];
+    TCP = "ZIPNET_TCP", ALL, Holds::Flag, Unset::Value("true"),
+        "Whether servers, aggregators and relays also listen on TCP, and clients use that when UDP fails",
+        [Default, Local, Never, Restart, Node];
+    // It counts as a secret, because it may have a password.
+    PROXY = "ZIPNET_PROXY", CLIENT, Holds::Secret, Unset::Nothing,
+        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor or http://10.0.0.1:3128. \
+         A flag cannot have a password",
+        [Default, Own, Dropping, Restart, Node];
     STATE_DIR = "ZIPNET_STATE_DIR", ALL, Holds::Folder, Unset::Words("per user, instance and peer"),
         "State folder of this node",
         [Generated, Own, Never, Restart, Node];

@@ -9,6 +9,7 @@
 //! - `aggregator`: the aggregator's settings
 //! - `attesting`: the attestation settings
 //! - `parameters`: the round parameters
+//! - `proxy`: a client's proxy
 //! - `relays`: the settings of relays
 //! - `derivation`: how text secrets become keys
 //! - `value`: parsers for durations, peers and addresses
@@ -29,6 +30,7 @@ mod mistake;
 mod parameters;
 mod peer_list;
 mod plain;
+mod proxy;
 mod reader;
 mod relays;
 #[cfg(test)]
@@ -47,7 +49,7 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
-use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, RUST_LOG, STATE_DIR};
+use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, RUST_LOG, STATE_DIR, TCP};
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
@@ -59,6 +61,7 @@ pub use self::peer_list::{
     parse_peer_line, parse_peer_list,
 };
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
+pub use self::proxy::{Proxy, ProxyProtocol};
 use self::reader::Reader;
 pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
@@ -119,6 +122,10 @@ pub struct Config {
     pub listen: Address,
     /// `ZIPNET_ADVERTISE`; `None`: derived from where the node listens.
     pub advertise: Option<Address>,
+    /// `ZIPNET_TCP`.
+    pub uses_tcp: bool,
+    /// `ZIPNET_PROXY`, which only a client has. It overrides `listen` and `uses_tcp`.
+    pub proxy: Option<Proxy>,
     /// `ZIPNET_STATE_DIR`; `None`: the driver's folder for this user, instance and peer.
     pub state_dir: Option<String>,
     /// `ZIPNET_AUDIT_LOG`: the folder for audit logs; `None`: the driver writes none.
@@ -284,6 +291,8 @@ impl Config {
         let bootstrap = reader.bootstrap(descriptor.as_deref(), me);
         let listen = reader.address(LISTEN);
         let advertise = reader.advertise();
+        let uses_tcp = reader.flag(TCP);
+        let proxy = reader.proxy();
         let state_dir = reader.text(STATE_DIR).map(str::to_owned);
         // A client's audit log would show in which rounds it has written.
         let audit_log = reader.text(AUDIT_LOG).filter(|_| role != Role::Client).map(str::to_owned);
@@ -321,6 +330,8 @@ impl Config {
                     bootstrap,
                     listen,
                     advertise,
+                    uses_tcp,
+                    proxy,
                     state_dir,
                     audit_log,
                     announce_interval,

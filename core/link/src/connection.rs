@@ -13,4 +13,5 @@ pub mod gossip;
 pub mod limits;
 pub mod offer;
 pub mod rate_limit;
+pub mod route;
 pub mod transport;

@@ -169,6 +169,10 @@ pub struct Status {
     pub finalized_age_s: Option<u64>,
     /// What an aggregator's history holds, if it keeps one and can read it.
     pub history: Option<HistoryStatus>,
+    /// What carries a client's link with its aggregator, or else with another node: `udp`, `tcp` or `proxy`.
+    pub route: Option<Name>,
+    /// The round trip of that link, in milliseconds.
+    pub round_trip_ms: Option<u64>,
 }
 
 /// The status of one server.
@@ -310,6 +314,8 @@ impl Status {
             open_round: view.open.as_ref().map(|open| open.round.0),
             awaits: node.round().and_then(|round| awaited(round, view.aggregator)),
             history: view.history.clone(),
+            route: view.path.map(|path| Name::Borrowed(path.route.name())),
+            round_trip_ms: view.path.and_then(|path| path.round_trip.as_millis().try_into().ok()),
             finalized_count: view.finalized_count,
             finalized_round: view.finalized.map(|finalized| finalized.round.0),
             finalized_participants: view.finalized.map(|finalized| finalized.participants),

@@ -112,6 +112,8 @@ async fn play(clients: usize, rounds: u64) -> Took {
         bootstrap: Vec::new(),
         listen: Address("memory:0".to_owned()),
         advertise: None,
+        uses_tcp: false,
+        proxy: None,
         state_dir: None,
         audit_log: None,
         announce_interval: Duration::from_secs(60),

@@ -1,8 +1,10 @@
-//! Fuzzes the deframer, which splits a QUIC stream into messages.
+//! Fuzzes the deframer, which splits a QUIC stream into messages, and the codec that splits a tunnel into packets.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use tokio_util::codec::{Decoder as _, Encoder as _};
 use zipnet_node::world::Channel;
 use zipnet_world::network::framing::{Deframer, Malformed, channel_byte, channel_of, header};
+use zipnet_world::network::packets::{PACKET_LEN_MAX, codec};
 
 use crate::Verdict;
 use crate::memory::bounded;
@@ -63,4 +65,51 @@ pub(crate) fn seeds() -> Vec<(String, Vec<u8>)> {
         ("no-channel", 1, vec![9, 0, 0, 0, 0]),
     ];
     all.into_iter().map(|(name, piece, stream)| (name.to_owned(), [vec![piece], stream].concat())).collect()
+}
+
+/// The first byte sets the size of the chunks in which the rest arrives. Asserts that the packets do not depend on the
+/// chunking, that none is too long, and that they are the beginning of the input.
+pub(crate) fn tunnel(bytes: &[u8]) -> Verdict {
+    let Some((piece, stream)) = bytes.split_first() else { return Verdict::Refused };
+    let packets = bounded(stream, || read_packets(stream, stream.len().max(1)));
+    assert_eq!(packets, read_packets(stream, usize::from(*piece).max(1)), "in pieces of {piece}");
+
+    assert!(packets.iter().all(|packet| packet.len() <= PACKET_LEN_MAX.into()), "longer than the limit");
+    assert!(stream.starts_with(&write_packets(&packets)), "something was lost or added");
+    if packets.is_empty() { Verdict::Refused } else { Verdict::Taken }
+}
+
+/// The packets before the end of the stream, or before its first malformed frame.
+fn read_packets(stream: &[u8], piece: usize) -> Vec<Bytes> {
+    let (mut codec, mut buffer, mut packets) = (codec(), BytesMut::new(), Vec::new());
+    for chunk in stream.chunks(piece) {
+        buffer.extend_from_slice(chunk);
+        loop {
+            match codec.decode(&mut buffer) {
+                Ok(Some(packet)) => packets.push(packet.freeze()),
+                Ok(None) => break,
+                Err(_) => return packets,
+            }
+        }
+    }
+    packets
+}
+
+fn write_packets(packets: &[Bytes]) -> Vec<u8> {
+    let mut stream = BytesMut::new();
+    for packet in packets {
+        codec().encode(packet.clone(), &mut stream).expect("no packet is too long");
+    }
+    stream.into()
+}
+
+pub(crate) fn tunnel_seeds() -> Vec<(String, Vec<u8>)> {
+    let packets = write_packets(&[Bytes::from("one"), Bytes::new(), vec![7; 300].into()]);
+    let too_long = (PACKET_LEN_MAX + 1).to_be_bytes();
+    let all = [
+        ("packets", [&[3], packets.as_slice()].concat()),
+        ("too-long", [&[1], too_long.as_slice(), &packets].concat()),
+        ("announced", [&[2], PACKET_LEN_MAX.to_be_bytes().as_slice()].concat()),
+    ];
+    all.map(|(name, bytes)| (name.to_owned(), bytes)).into()
 }

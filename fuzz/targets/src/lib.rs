@@ -11,7 +11,7 @@
 //! - `consensus`: the frames and stored values of consensus.
 //! - `snapshot`: the state of the committee, as a leader sends it or a disk returns it.
 //! - `coded`: vectors of the coded layout.
-//! - `framing`: the splitting of a stream into messages.
+//! - `framing`: the splitting of a stream into messages, and of a tunnel into packets.
 //! - `rumours`: gossip datagrams.
 //! - `roles`: the role machines, fed with altered messages.
 //! - `texts`: variables and scenario files.
@@ -58,7 +58,7 @@ pub struct Target {
 }
 
 /// Every fuzz target.
-pub const TARGETS: [Target; 20] = [
+pub const TARGETS: [Target; 21] = [
     Target { name: "wire_message", run: wires::message, seeds: wires::message_seeds },
     Target { name: "wire_command", run: wires::command, seeds: wires::command_seeds },
     Target { name: "frame", run: frames::frame, seeds: frames::frame_seeds },
@@ -73,6 +73,7 @@ pub const TARGETS: [Target; 20] = [
     Target { name: "environment", run: texts::environment, seeds: texts::environment_seeds },
     Target { name: "address", run: texts::address, seeds: texts::address_seeds },
     Target { name: "stream", run: framing::stream, seeds: framing::seeds },
+    Target { name: "tunnel", run: framing::tunnel, seeds: framing::tunnel_seeds },
     Target { name: "scenario", run: texts::scenario, seeds: texts::scenario_seeds },
     Target { name: "quote", run: evidence::quote, seeds: evidence::quote_seeds },
     Target { name: "collateral", run: evidence::collateral, seeds: evidence::collateral_seeds },

@@ -84,6 +84,7 @@ replays!(
     environment,
     address,
     stream,
+    tunnel,
     scenario,
     quote,
     collateral,

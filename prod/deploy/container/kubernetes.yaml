@@ -14,6 +14,7 @@ spec:
     app.kubernetes.io/name: zipnet
   ports:
     - { name: quic, port: 4100, protocol: UDP }
+    - { name: tunnel, port: 4100, protocol: TCP }
     - { name: metrics, port: 9100, protocol: TCP }
 ---
 apiVersion: policy/v1
@@ -69,6 +70,7 @@ spec:
             - { name: ZIPNET_COMMITTEE_SECRET_FILE, value: /run/secrets/committee }
           ports:
             - { name: quic, containerPort: 4100, protocol: UDP }
+            - { name: tunnel, containerPort: 4100, protocol: TCP }
             - { name: metrics, containerPort: 9100 }
           # No probe uses /readyz. It describes the whole instance, so one stopped server would fail it on all pods, and a
           # rolling update could never finish.
@@ -127,6 +129,7 @@ spec:
             - { name: ZIPNET_SECRET_FILE, value: /run/secrets/node }
           ports:
             - { name: quic, containerPort: 4100, protocol: UDP }
+            - { name: tunnel, containerPort: 4100, protocol: TCP }
             - { name: metrics, containerPort: 9100 }
           startupProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 2, failureThreshold: 60 }
           livenessProbe: { httpGet: { path: /livez, port: metrics }, timeoutSeconds: 5 }

@@ -43,7 +43,35 @@ fn flag(variable: &Variable) -> String {
 /// The flag for a variable, without a help text.
 #[must_use]
 pub fn argument(variable: &Variable) -> Arg {
-    Arg::new(variable.name).long(flag(variable)).value_name(variable.holds.placeholder())
+    let argument = Arg::new(variable.name).long(flag(variable));
+    if variable.name == zipnet_facts::variable::PROXY {
+        argument.value_name("URL").value_parser(WithoutPassword)
+    } else {
+        argument.value_name(variable.holds.placeholder())
+    }
+}
+
+/// Refuses a proxy's URL that has credentials, with an error that does not repeat them.
+#[derive(Clone)]
+struct WithoutPassword;
+
+impl clap::builder::TypedValueParser for WithoutPassword {
+    type Value = String;
+
+    fn parse_ref(
+        &self,
+        _: &Command,
+        _: Option<&Arg>,
+        value: &std::ffi::OsStr,
+    ) -> Result<String, clap::Error> {
+        let url = value.to_string_lossy();
+        if url.contains('@') {
+            let text = "--proxy cannot have a user or password, because other users of this\n\
+                        machine can see flags: set the variable ZIPNET_PROXY instead\n";
+            return Err(clap::Error::raw(ErrorKind::ValueValidation, text));
+        }
+        Ok(url.into_owned())
+    }
 }
 
 /// The whole command line of a node.

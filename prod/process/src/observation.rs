@@ -15,7 +15,8 @@ use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use nix::errno::Errno;
-use tokio::net::TcpListener;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::task::AbortHandle;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
@@ -25,6 +26,7 @@ use zipnet_node::metrics::Metrics;
 use zipnet_node::node::Handle;
 use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::{Nodes, Status, View};
+use zipnet_transport::network::TcpAcceptor;
 
 use crate::usage;
 
@@ -128,7 +130,33 @@ pub async fn serve<L: Listener>(listener: L, pages: Router) {
     serve_with(listener, pages, REQUEST_TIMEOUT).await;
 }
 
-async fn serve_with<L: Listener>(mut listener: L, pages: Router, request_timeout: Duration) {
+/// Like [`serve`], for a port that the node's links share. It passes their connections on.
+pub(crate) async fn serve_beside_links(listener: TcpListener, pages: Router, links: TcpAcceptor) {
+    let serve_or_pass_on = |stream: TcpStream| {
+        let (pages, links) = (pages.clone(), links.clone());
+        async move {
+            let mut first = [0];
+            let Ok(Ok(_)) = tokio::time::timeout(REQUEST_TIMEOUT, stream.peek(&mut first)).await else {
+                return;
+            };
+            if first == [TcpAcceptor::FIRST_BYTE] {
+                links.accept(stream);
+            } else {
+                answer(stream, pages, REQUEST_TIMEOUT).await;
+            }
+        }
+    };
+    serve_each(listener, serve_or_pass_on).await;
+}
+
+async fn serve_with<L: Listener>(listener: L, pages: Router, request_timeout: Duration) {
+    serve_each(listener, |stream| answer(stream, pages.clone(), request_timeout)).await;
+}
+
+async fn serve_each<L: Listener, F>(mut listener: L, serve: impl Fn(L::Io) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
     let mut guests: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let (stream, _) = listener.accept().await;
@@ -138,18 +166,18 @@ async fn serve_with<L: Listener>(mut listener: L, pages: Router, request_timeout
         {
             first.abort();
         }
-        let service = TowerToHyperService::new(pages.clone());
-        let answering = http1::Builder::new()
-            .timer(TokioTimer::new())
-            .header_read_timeout(request_timeout)
-            .keep_alive(false)
-            .serve_connection(TokioIo::new(stream), service);
-        let guest = tokio::spawn(async move {
-            // A failed or timed-out connection concerns only its client.
-            drop(tokio::time::timeout(CONNECTION_TIMEOUT, answering).await);
-        });
-        guests.push_back(guest.abort_handle());
+        guests.push_back(tokio::spawn(serve(stream)).abort_handle());
     }
+}
+
+async fn answer(stream: impl AsyncRead + AsyncWrite + Unpin, pages: Router, request_timeout: Duration) {
+    let answering = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(request_timeout)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), TowerToHyperService::new(pages));
+    // A failed or timed-out connection concerns only its client.
+    drop(tokio::time::timeout(CONNECTION_TIMEOUT, answering).await);
 }
 
 async fn status_page(State(observed): State<Observed>) -> Response {

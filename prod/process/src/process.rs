@@ -31,16 +31,17 @@ use zipnet_world::{addresses, derivation, environment};
 use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
-use crate::admin::{Listening, Started};
+use crate::admin::Started;
 use crate::allow_list::{List, Source};
 use crate::journal::Journal;
-use crate::observation::{self, Observed, pages};
+use crate::observation::{self, Observed};
 use crate::offers;
 use crate::refusals::Refusals;
 use crate::settings::Settings;
 use crate::{admin, allow_list, core_dumps, flags, terminal};
 
 mod check;
+mod ports;
 mod stdin;
 mod supervisor;
 
@@ -420,7 +421,7 @@ fn event_sink(
     }
 }
 
-/// Serves the admin socket, and the metrics port if one is set.
+/// Serves the TCP ports and the admin socket.
 async fn start_endpoints(
     config: &Config,
     folder: &Folder,
@@ -430,14 +431,7 @@ async fn start_endpoints(
     started: Started,
     journal: &Journal,
 ) -> Result<(), NoStart> {
-    let mut listening =
-        Listening { udp_port: link.local_address().ok().map(|local| local.port()), metrics_port: None };
-    if let Some(address) = &config.metrics {
-        let listener =
-            observation::listen(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?;
-        listening.metrics_port = listener.local_addr().ok().map(|local| local.port());
-        drop(tokio::spawn(observation::serve(listener, pages().with_state(observed.clone()))));
-    }
+    let listening = ports::open(config, link, observed.clone(), warn_in(journal.clone())).await?;
 
     let socket = match admin::open(folder.path()) {
         Ok(socket) => socket,

@@ -8,7 +8,7 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds};
+use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds, PROXY};
 use zipnet_node::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
 use zipnet_node::descriptor::ClientSettings;
 pub use zipnet_transport::settings::Origin;
@@ -170,7 +170,7 @@ impl Settings {
 
 /// Whether a variable holds a secret.
 fn is_secret(name: &str) -> bool {
-    Variable::named(name).is_some_and(|variable| variable.holds == Holds::Secret)
+    Variable::named(name).is_some_and(|variable| variable.holds == Holds::Secret && name != PROXY)
 }
 
 #[cfg(test)]

@@ -320,6 +320,16 @@ impl Config {
         self
     }
 
+    /// Connects only through this proxy, like `ZIPNET_PROXY`: `socks5://127.0.0.1:9050` for Tor, or
+    /// `http://user:password@10.0.0.1:3128`. The program then sends no UDP and resolves no name, also for archives.
+    ///
+    /// # Errors
+    /// If the URL has another scheme, or a name instead of an IP address.
+    pub fn proxy(mut self, url: &str) -> Result<Self, Mistakes> {
+        self.node.proxy = Some(url.parse().map_err(|mistake| Mistakes(vec![mistake]))?);
+        Ok(self)
+    }
+
     /// Sets the state folder, which holds the address book. By default, a node with a [`Config::secret`] uses a folder
     /// below the user's state folder, and one without keeps no state. A reader uses the subfolder `reader`.
     #[must_use]
@@ -448,8 +458,9 @@ impl Config {
         let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
         let locations = own.iter().copied().chain(described.filter(|url| !own.contains(url)));
         let queue = self.queue.iter().map(|folder| Some(Source::new(&folder.to_string_lossy())));
+        let source = |location: &String| Source::new(location).through(self.node.proxy.as_ref());
         let sources =
-            Vec::from_iter(locations.map(|it| (it != Self::HISTORY).then(|| Source::new(it))).chain(queue));
+            Vec::from_iter(locations.map(|it| (it != Self::HISTORY).then(|| source(it))).chain(queue));
         let name =
             |source: &Option<Source>| source.as_ref().map_or(Downloader::NAME.to_owned(), Source::to_string);
         let is_earlier = |it: &&Position| self.after.is_some_and(|after| after.parts().0 != it.parts().0);
@@ -602,6 +613,7 @@ mod tests {
             ("ZIPNET_ATTESTATION", "tdx"),
             ("ZIPNET_LISTEN", "127.0.0.1:0"),
             ("ZIPNET_STATE_DIR", "/tmp/state"),
+            ("ZIPNET_PROXY", "socks5://me:password@127.0.0.1:9050"),
         ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let read = Config::from_variables(&variables).unwrap();
@@ -611,7 +623,8 @@ mod tests {
         let set =
             set.listen("127.0.0.1:0".parse().unwrap()).state_dir(Path::new("/tmp/state")).tdx_attestation();
         assert!(set.clone().send_delay(1_001).is_err());
-        let set = set.send_delay(1_000).unwrap();
+        let set = set.send_delay(1_000).unwrap().proxy("socks5://me:password@127.0.0.1:9050").unwrap();
+        assert!(!format!("{set:?}").contains("password"));
         assert_eq!(format!("{set:?}"), format!("{read:?}"));
         let reader = set.from(Round(7)).reader();
         let Part::Reader(part) = reader.part else { panic!("a reader has its part") };

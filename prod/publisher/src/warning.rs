@@ -112,6 +112,12 @@ impl Status {
         warnings(&self.0.notes)
     }
 
+    /// What carries its link with the aggregator, or else with another node: `udp`, `tcp` or `proxy`.
+    #[must_use]
+    pub fn route(&self) -> Option<&str> {
+        self.0.route.as_deref()
+    }
+
     /// The last round that it saw finish.
     #[must_use]
     pub fn last_round(&self) -> Option<Round> {

@@ -30,7 +30,7 @@ impl Config {
     #[pyo3(signature = (
         *, bootstrap = None, servers = None, min_servers = None, min_participants = None, cadence = None,
         listen = None, state_dir = None, connect_timeout = None, tdx_attestation = false, archives = None,
-        archive_wait = None, relays = None, send_delay = None,
+        archive_wait = None, relays = None, send_delay = None, proxy = None,
     ))]
     #[expect(clippy::too_many_arguments, reason = "these are Python keyword arguments")]
     fn with_options(
@@ -48,6 +48,7 @@ impl Config {
         archive_wait: Option<f64>,
         relays: Option<Vec<String>>,
         send_delay: Option<i64>,
+        proxy: Option<&str>,
     ) -> PyResult<Self> {
         let mut config = self.0.clone();
         for text in bootstrap.unwrap_or_default() {
@@ -74,6 +75,9 @@ impl Config {
             let invalid =
                 |_| errors::config(format!("listen must be an IP address and a port, not {text:?}"));
             config = config.listen(text.parse().map_err(invalid)?);
+        }
+        if let Some(url) = proxy {
+            config = config.proxy(url).map_err(errors::config)?;
         }
         if let Some(folder) = state_dir {
             config = config.state_dir(&folder);

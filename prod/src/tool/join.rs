@@ -4,7 +4,7 @@
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
 //! `location` finds the member's `folder`, or `resume` does without a descriptor. `consent` guards the descriptor in it,
 //! and `confirmation` guards a folder that adds to the `memberships` in the user's `state_roots`.
-//! `settings` configures the client, and `service` installs the command for systemd.
+//! `settings` and `proxy` configure the client, and `service` installs the command for systemd.
 
 mod board;
 mod confirmation;
@@ -17,6 +17,7 @@ mod memory;
 pub(super) mod page;
 mod path_list;
 mod period;
+mod proxy;
 mod resume;
 mod service;
 pub(super) mod session;
@@ -103,6 +104,7 @@ pub(super) fn command() -> Command {
             flags::lenient_duration_option("keep")
                 .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored, and a running program follows it [default: the last choice, or 7d]"),
         )
+        .arg(proxy::argument())
         .args(settings::arguments())
 }
 
@@ -111,10 +113,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let [source, given, copy] =
         ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
     let period = matches.get_one::<Duration>("keep").copied();
+    let proxy = proxy::Choice::read(matches, environment)?;
     if let Some(instance) = matches.get_one::<String>("instance") {
         let locations = Locations::new(environment, instance);
         let path = locations.choose(given, None)?;
-        request(&locations, &path, instance, copy)?;
+        request(&locations, &path, instance, copy, &proxy)?;
         return keep::change(&path, period, environment).await.map(|()| 0);
     }
 
@@ -151,7 +154,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         }
         confirmation::confirm(&path, expected)?;
         keep::change(&path, period, environment).await?;
-        return request(&locations, &path, instance, copy);
+        return request(&locations, &path, instance, copy, &proxy);
     }
 
     let within: Duration = *matches.get_one("within").expect("it has a default");
@@ -163,6 +166,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let settings = Settings::read(matches, environment);
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
+        proxy.settle(&path, true)?;
         confirmation::confirm(&path, expected)?;
         keep::change(&path, period, environment).await?;
         return show_running(&path, &descriptor).await;
@@ -178,12 +182,13 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             path.display()
         );
     };
+    let proxy = proxy.settle(&path, false)?;
     let period = keep::at_start(&path, period, environment).await;
     folder.keep(&descriptor, unconfirmed.as_ref())?;
     confirmation::confirm(&path, expected)?;
     let (secret, peer) = folder.identity()?;
     locations.remember(&path);
-    let config = settings.config(&descriptor, &folder, &secret)?;
+    let config = settings.config(&descriptor, &folder, &secret, proxy.as_deref())?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
     if unconfirmed.is_some() {
         terminal::to_stdout(&format!("instance: {instance}\n\n"));
@@ -199,6 +204,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
          leaving soon after you write can identify you.");
 
+    if let Some(url) = &proxy {
+        proxy::announce(url);
+    }
     warn_of_remote_use(environment);
 
     if installs {
@@ -248,8 +256,15 @@ fn instance_name(text: &str) -> Result<String, InstanceError> {
 }
 
 /// Creates the member's secret if necessary, and its request, without connecting.
-fn request(locations: &Locations, path: &Path, instance: &str, copy: Option<&PathBuf>) -> Outcome {
+fn request(
+    locations: &Locations,
+    path: &Path,
+    instance: &str,
+    copy: Option<&PathBuf>,
+    proxy: &proxy::Choice,
+) -> Outcome {
     let folder = MemberFolder::lock(path)?;
+    proxy.settle(path, folder.is_none())?;
     let (_, peer) = folder.as_ref().map_or_else(|| folder::read_identity(path), MemberFolder::identity)?;
     locations.remember(path);
     let text = member_request(instance, peer);

@@ -48,6 +48,8 @@ pub fn agent(program: &str, roots: Option<Vec<Vec<u8>>>, is_insecure: bool, time
 pub struct Client {
     agent: Agent,
     variables: BTreeMap<String, String>,
+    /// If there is one, the variables do not apply.
+    proxy: Option<zipnet_link::config::Proxy>,
     has_roots: bool,
     timeout: Duration,
     silence: Option<Duration>,
@@ -81,6 +83,7 @@ impl Client {
         Self {
             agent: config.new_agent(),
             variables: proxy::variables(),
+            proxy: None,
             has_roots: is_insecure || !roots.is_empty(),
             timeout,
             silence: None,
@@ -92,6 +95,12 @@ impl Client {
     pub const fn silence(mut self, timeout: Duration) -> Self {
         self.silence = Some(timeout);
         self
+    }
+
+    /// Makes every request through this proxy, whatever the variables say.
+    #[must_use]
+    pub fn through(self, proxy: zipnet_link::config::Proxy) -> Self {
+        Self { proxy: Some(proxy), ..self }
     }
 
     /// Requests a URL.
@@ -126,8 +135,12 @@ impl Client {
         else {
             return Err(invalid_url());
         };
+        let chosen = match &self.proxy {
+            Some(explicit) => Some(proxy::convert(explicit)?),
+            None => proxy::choose(&self.variables, scheme, authority.host())?,
+        };
         // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
-        *proxy = proxy::choose(&self.variables, scheme, authority.host())?.or(proxy.take());
+        *proxy = chosen.or(proxy.take());
         let proxy = proxy.as_ref();
         if scheme == "https" && !self.has_roots {
             return Err(io::Error::other(
@@ -233,7 +246,12 @@ fn split_user(authority: &str) -> (Option<&str>, &str) {
 /// The value of an authorization header for a URL's `user:password`.
 fn basic(user: &str) -> String {
     let colon = (!user.contains(':')).then_some(b':');
-    format!("Basic {}", BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(user).chain(colon))))
+    basic_authorization(&Vec::from_iter(percent_decode_str(user).chain(colon)))
+}
+
+/// The value of an authorization header for a decoded `user:password`.
+pub(crate) fn basic_authorization(credentials: &[u8]) -> String {
+    format!("Basic {}", BASE64_STANDARD.encode(credentials))
 }
 
 #[cfg(test)]

@@ -5,8 +5,10 @@
 //!
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
+//! - `dial`, `listener`: open and accept connections; `waiting`: those that may be evicted
+//! - `tunnel`: QUIC over TCP; [`packets`]: its frames; `proxy`: its stream through a proxy
 //! - `reset`: ends the connections of a crashed process
-//! - [`tls`]: TLS with raw public keys
+//! - [`tls`]: TLS with raw public keys; `hybrid`: its post-quantum key exchange
 //! - `unanswered`: warnings about bootstrap peers
 
 use core::fmt;
@@ -14,31 +16,44 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
 use quinn::{AckFrequencyConfig, IdleTimeout, TransportConfig, VarInt};
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
-use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
-use zipnet_core::types::time::Time;
+use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
-use zipnet_link::connection::limits::{self, Origin, PendingHandshakes};
-use zipnet_link::connection::transport::{Address, Channel, Connection, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_link::connection::transport::{Address, Channel, Connection as _, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
+mod dial;
 pub mod framing;
+mod hybrid;
 mod inbound;
+mod listener;
 mod outbound;
+#[doc(hidden)]
+pub mod packets;
+mod proxy;
 mod reset;
+#[cfg(test)]
+mod tests;
 pub mod tls;
+mod tunnel;
 mod unanswered;
+mod waiting;
 
 pub use connection::QuicConnection;
+use dial::Dial;
+use listener::Listener;
+pub use listener::TcpAcceptor;
+use tunnel::Tunnels;
 pub use unanswered::Unanswered;
 
 /// How long a connection to a dead peer can appear alive. The first packet sent after the peer goes silent restarts the
@@ -50,22 +65,10 @@ const KEEP_ALIVE: Duration = Duration::from_secs(3);
 /// How many packets a client lets its peer receive before the peer must acknowledge them at once. A default envelope has
 /// fewer, so its acknowledgement shares a packet with the flow control update that reading it causes.
 const UNACKNOWLEDGED_MAX: u32 = 16;
-/// The time limit for inbound and outbound handshakes.
+/// The time limit for inbound and outbound handshakes over UDP.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The delay between dials to successive addresses of one name.
-const HEAD_START: Duration = Duration::from_millis(250);
-/// The maximum number of addresses dialled for one name.
-const ADDRESSES_MAX: usize = 8;
-const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHAKE_TIMEOUT.as_millis() / 2);
-/// The hard limit on connections. It leaves room for opening and closing ones above the number that
-/// [`zipnet_link::connection::limits`] lets the node keep.
-const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
-/// With this many pending handshakes, new peers must first validate their address with a QUIC retry.
-const HANDSHAKES_BEFORE_RETRY: usize = 64;
-/// The maximum number of pending handshakes. At the limit, a new one evicts a slow one.
-const HANDSHAKES_MAX: usize = 1_024;
-/// The maximum number of pending handshakes from one network address.
-const HANDSHAKES_PER_ADDRESS: usize = HANDSHAKES_MAX / 4;
+/// The time limit for both handshakes of a tunnel, which take three round trips through Tor.
+const TUNNEL_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of established connections that the node has not accepted yet.
 const BACKLOG_MAX: usize = 1_024;
 /// The socket's receive buffer, sized to hold one round of a hundred clients while the process is busy.
@@ -98,16 +101,31 @@ impl Limits {
 pub struct QuicLink(Arc<Inner>);
 
 struct Inner {
-    endpoint: quinn::Endpoint,
-    /// The configuration of outbound connections.
-    client: Mutex<quinn::ClientConfig>,
+    socket: Socket,
+    tunnels: Arc<Tunnels>,
     address: Address,
     limits: Limits,
+    listener: Listener,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
     /// The operator's message for each address whose last dial failed.
     failures: Mutex<BTreeMap<Address, String>>,
-    /// The task that accepts handshakes. It keeps the port open.
-    accepting: AbortHandle,
+    /// The tasks that accept handshakes. They keep the ports open until this is dropped.
+    accepting: Mutex<JoinSet<()>>,
+}
+
+/// What a process sends from. With a proxy it has no UDP socket, so no code can bypass the proxy.
+enum Socket {
+    Udp(Udp),
+    Proxy(Proxy),
+}
+
+struct Udp {
+    endpoint: quinn::Endpoint,
+    local: SocketAddr,
+    /// The configuration of outbound connections.
+    client: Mutex<quinn::ClientConfig>,
+    /// Whether a dial also tries TCP.
+    falls_back: AtomicBool,
 }
 
 impl QuicLink {
@@ -122,125 +140,122 @@ impl QuicLink {
         advertise: Option<Address>,
         limits: Limits,
     ) -> io::Result<Self> {
-        let socket = bind_socket(listen)?;
         let transport = Arc::new(transport(limits));
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server(identity)));
         server.transport_config(Arc::clone(&transport)).migration(true);
         let mut client = quinn::ClientConfig::new(Arc::new(tls::client(identity)));
         client.transport_config(transport);
-        let runtime = Arc::new(quinn::TokioRuntime);
-        let config = reset::endpoint_config(identity, socket.local_addr()?);
-        let endpoint = quinn::Endpoint::new(config, Some(server), socket, runtime)?;
-        let address = match advertise {
-            Some(address) => address,
-            None => Address(reachable(endpoint.local_addr()?).to_string()),
-        };
+
+        let socket = bind_socket(listen)?;
+        let local = socket.local_addr()?;
+        let config = reset::endpoint_config(identity, local);
+        let endpoint = quinn::Endpoint::new(config, Some(server), socket, Arc::new(quinn::TokioRuntime))?;
+
+        let udp =
+            Udp { endpoint: endpoint.clone(), local, client: Mutex::new(client), falls_back: false.into() };
+        let address = advertise.unwrap_or_else(|| Address(reachable(local).to_string()));
+        let link = Self::new(identity, Socket::Udp(udp), address, limits);
+        lock(&link.0.accepting).spawn(link.0.listener.clone().accept_udp(endpoint));
+        Ok(link)
+    }
+
+    /// A link that only dials, and only through this proxy. It opens no port, and resolves no name.
+    #[must_use]
+    pub fn through_proxy(identity: &Identity, proxy: Proxy, limits: Limits) -> Self {
+        let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+        Self::new(identity, Socket::Proxy(proxy), Address(nowhere.to_string()), limits)
+    }
+
+    fn new(identity: &Identity, socket: Socket, address: Address, limits: Limits) -> Self {
         let (accepted, incoming) = mpsc::channel(BACKLOG_MAX);
-        let accepting = tokio::spawn(accept(endpoint.clone(), accepted, limits)).abort_handle();
-        let incoming = tokio::sync::Mutex::new(incoming);
-        let (client, failures) = (Mutex::new(client), Mutex::default());
-        Ok(Self(Arc::new(Inner { endpoint, client, address, limits, incoming, failures, accepting })))
+        Self(Arc::new(Inner {
+            socket,
+            tunnels: Arc::new(Tunnels::new(identity, limits)),
+            address,
+            limits,
+            listener: Listener::new(accepted, limits),
+            incoming: tokio::sync::Mutex::new(incoming),
+            failures: Mutex::default(),
+            accepting: Mutex::default(),
+        }))
     }
 
     /// The bound socket address.
     ///
     /// # Errors
-    /// If the OS reports an error.
+    /// If the link uses a proxy, and so has none.
     pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.0.endpoint.local_addr()
+        self.udp().map(|udp| udp.local).ok_or_else(|| io::Error::other("a link through a proxy has no port"))
+    }
+
+    /// Also accepts connections over TCP, at the address of the UDP socket.
+    ///
+    /// `own` is a listener of this process that already has that port number, such as that of the metrics. It keeps its
+    /// address, and must pass the connections that begin with [`TcpAcceptor::FIRST_BYTE`] to the result.
+    ///
+    /// # Errors
+    /// If the port cannot be bound, usually because another program has it.
+    pub fn listen_on_tcp(&self, own: Option<&TcpListener>) -> io::Result<TcpAcceptor> {
+        let port = listener::bind_tcp(self.local_address()?, own)?;
+        let acceptor =
+            TcpAcceptor::new(self.0.listener.clone(), Arc::clone(&self.0.tunnels), listener::tcp_limits()?);
+        if let Some(port) = port {
+            lock(&self.0.accepting).spawn(acceptor.clone().accept_all(port));
+        }
+        Ok(acceptor)
     }
 
     /// Stops accepting inbound connections, and asks for fewer acknowledgements on later dials. Clients call this, since
     /// peers never need to dial them.
     pub fn only_dial(&self) {
-        self.0.endpoint.set_server_config(None);
-        let mut acknowledgements = AckFrequencyConfig::default();
-        acknowledgements.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED_MAX));
-        let mut transport = transport(self.0.limits);
-        transport.ack_frequency_config(Some(acknowledgements));
-        self.client().transport_config(Arc::new(transport));
+        let Some(udp) = self.udp() else { return };
+        udp.endpoint.set_server_config(None);
+        udp.client().transport_config(Arc::new(dialling_transport(self.0.limits)));
     }
 
-    fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
-        self.0.client.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Makes later dials use TCP while UDP fails.
+    pub fn fall_back_to_tcp(&self) {
+        if let Some(udp) = self.udp() {
+            udp.falls_back.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Why the last dial of `address` failed, if it did.
     #[must_use]
     pub fn why_unreachable(&self, address: &Address) -> Option<String> {
-        self.failures().get(address).cloned()
-    }
-
-    fn failures(&self) -> MutexGuard<'_, BTreeMap<Address, String>> {
-        self.0.failures.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns the first connection to a `wanted` peer, or to any peer if `wanted` is empty. Falls back to the first
-    /// peer that answered. Handshakes are staggered and run concurrently, so a dead address does not block later ones.
-    async fn connect(
-        &self,
-        address: &Address,
-        found: impl Iterator<Item = SocketAddr>,
-        wanted: &[PeerId],
-        until: Instant,
-    ) -> Result<QuicConnection, String> {
-        let Inner { endpoint, limits, .. } = &*self.0;
-        let has_ipv6 = endpoint.local_addr().is_ok_and(|local| local.is_ipv6());
-        let handshake = async |to: SocketAddr, wait: Duration| {
-            let to = if to.ip().to_canonical().is_ipv4() {
-                (to.ip().to_canonical(), to.port()).into()
-            } else {
-                to
-            };
-            if to.is_ipv6() && !has_ipv6 {
-                return Err(format!(
-                    "{to} is an IPv6 address, and this node uses IPv4 only: listen on [::] (ZIPNET_LISTEN)"
-                ));
-            }
-            tokio::time::sleep(wait).await;
-            let config = self.client().clone();
-            let connecting = endpoint
-                .connect_with(config, to, tls::SERVER_NAME)
-                .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
-            let quic =
-                connecting.await.map_err(|reason| format!("the handshake with {to} failed: {reason}"))?;
-            QuicConnection::new(quic, Some(address.clone()), *limits)
-                .ok_or_else(|| format!("{to} presented no key"))
-        };
-        let found = found.take(ADDRESSES_MAX).zip(0..);
-        let mut attempts: FuturesUnordered<_> =
-            found.map(|(to, place)| handshake(to, HEAD_START * place)).collect();
-        let (mut why, mut other) = ("the name has no address".to_owned(), None);
-        loop {
-            match timeout_at(until, attempts.next()).await {
-                Ok(Some(Ok(connection))) if wanted.is_empty() || wanted.contains(&connection.peer()) => {
-                    return Ok(connection);
-                }
-                Ok(Some(Ok(connection))) => _ = other.get_or_insert(connection),
-                Ok(Some(Err(reason))) => why = reason,
-                Ok(None) => return other.ok_or(why),
-                Err(_) => {
-                    return other
-                        .ok_or_else(|| format!("no answer within {} s", HANDSHAKE_TIMEOUT.as_secs()));
-                }
-            }
-        }
+        lock(&self.0.failures).get(address).cloned()
     }
 
     /// Waits up to `within`, ideally [`FAREWELL`], for closed connections to drain, then closes the rest.
     pub async fn shut_down(&self, within: Duration) {
         self.only_dial();
-        // Connections that outlast the timeout are closed below.
-        drop(timeout(within, self.0.endpoint.wait_idle()).await);
-        self.0.endpoint.close(VarInt::from_u32(0), b"");
+        lock(&self.0.accepting).abort_all();
+
+        let udp = async {
+            let Some(Udp { endpoint, .. }) = self.udp() else { return };
+            // Connections that outlast the timeout are closed below.
+            drop(timeout(within, endpoint.wait_idle()).await);
+            endpoint.close(VarInt::from_u32(0), b"");
+        };
+        tokio::join!(udp, self.0.tunnels.shut_down(within));
+    }
+
+    fn udp(&self) -> Option<&Udp> {
+        match &self.0.socket {
+            Socket::Udp(udp) => Some(udp),
+            Socket::Proxy(_) => None,
+        }
     }
 }
 
-impl Drop for Inner {
-    /// Releases the port once the last connection is gone, even without a call to `shut_down`.
-    fn drop(&mut self) {
-        self.accepting.abort();
+impl Udp {
+    fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
+        lock(&self.client)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for QuicLink {
@@ -261,94 +276,26 @@ impl Link for QuicLink {
     }
 
     async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
-        let until = Instant::now() + HANDSHAKE_TIMEOUT;
-        let dialled = match timeout_at(until, tokio::net::lookup_host(&address.0)).await {
-            Ok(Ok(found)) => self.connect(address, found, wanted, until).await,
-            Ok(Err(reason)) => Err(format!("the name does not resolve ({reason})")),
-            Err(_) => Err(format!("the name does not resolve within {} s", HANDSHAKE_TIMEOUT.as_secs())),
-        };
-        let why = match dialled.as_ref().map(Connection::peer) {
-            Ok(peer) if wanted.is_empty() || wanted.contains(&peer) => None,
-            Ok(peer) => Some(format!(
+        let dial = Dial { link: &self.0, address, wanted };
+        let dialled = dial.run().await;
+
+        let why = match &dialled {
+            Ok(connection) if dial.is_wanted(connection) => None,
+            Ok(connection) => Some(format!(
                 "another peer, {}, answers there; check the peer id and the address",
-                peer.short()
+                connection.peer().short()
             )),
             Err(why) => Some(why.clone()),
         };
         match why {
-            Some(why) => self.failures().insert(address.clone(), why),
-            None => self.failures().remove(address),
+            Some(why) => lock(&self.0.failures).insert(address.clone(), why),
+            None => lock(&self.0.failures).remove(address),
         };
         dialled.map_err(|_| LinkError::Unreachable)
     }
 
     async fn accept(&self) -> Result<QuicConnection, LinkError> {
         self.0.incoming.lock().await.recv().await.ok_or(LinkError::Closed(0))
-    }
-}
-
-/// Pending inbound handshakes and the handles that abort them.
-struct Handshakes {
-    pending: PendingHandshakes,
-    running: BTreeMap<u64, AbortHandle>,
-    last: u64,
-    began: Instant,
-}
-
-impl Handshakes {
-    fn new() -> Self {
-        let pending = PendingHandshakes::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS);
-        Self { pending, running: BTreeMap::new(), last: 0, began: Instant::now() }
-    }
-
-    /// Admits a handshake, evicting a slow one if necessary, and returns its id. Returns `None` if there is no room.
-    fn begin(&mut self, from: IpAddr) -> Option<u64> {
-        let now = Time(u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX));
-        self.last = self.last.wrapping_add(1);
-        if let Some(slow) = self.pending.enter(now, self.last, Some(Origin::of(from))).ok()? {
-            self.running.remove(&slow).inspect(AbortHandle::abort);
-        }
-        Some(self.last)
-    }
-
-    /// Removes a finished handshake.
-    fn end(&mut self, number: u64) {
-        self.pending.leave(number);
-        self.running.remove(&number);
-    }
-}
-
-/// Accepts inbound handshakes, subject to the connection and handshake limits.
-async fn accept(endpoint: quinn::Endpoint, accepted: mpsc::Sender<QuicConnection>, limits: Limits) {
-    let handshakes = Arc::new(Mutex::new(Handshakes::new()));
-    while let Some(incoming) = endpoint.accept().await {
-        if endpoint.open_connections() >= CONNECTIONS_MAX {
-            incoming.refuse();
-            continue;
-        }
-        let mut waiting = handshakes.lock().unwrap_or_else(PoisonError::into_inner);
-        if waiting.pending.len() >= HANDSHAKES_BEFORE_RETRY && !incoming.remote_address_validated() {
-            // A retry fails only if the address is already validated.
-            drop(incoming.retry());
-            continue;
-        }
-        let Some(number) = waiting.begin(incoming.remote_address().ip()) else {
-            incoming.refuse();
-            continue;
-        };
-        let (shared, accepted) = (Arc::clone(&handshakes), accepted.clone());
-        let task = tokio::spawn(async move {
-            let established = match incoming.accept() {
-                Ok(connecting) => timeout(HANDSHAKE_TIMEOUT, connecting).await.ok().and_then(Result::ok),
-                Err(_) => None,
-            };
-            shared.lock().unwrap_or_else(PoisonError::into_inner).end(number);
-            if let Some(connection) = established.and_then(|quic| QuicConnection::new(quic, None, limits)) {
-                drop(accepted.send(connection).await);
-            }
-        });
-        // The task needs the lock to remove its entry, so the removal cannot precede this insertion.
-        waiting.running.insert(number, task.abort_handle());
     }
 }
 
@@ -369,6 +316,15 @@ fn transport(limits: Limits) -> TransportConfig {
         .send_window(SEND_WINDOW)
         .datagram_receive_buffer_size(Some(64 * DATAGRAM_BYTES_MAX))
         .datagram_send_buffer_size(64 * DATAGRAM_BYTES_MAX);
+    transport
+}
+
+/// The configuration of a node that only dials.
+fn dialling_transport(limits: Limits) -> TransportConfig {
+    let mut acknowledgements = AckFrequencyConfig::default();
+    acknowledgements.ack_eliciting_threshold(VarInt::from_u32(UNACKNOWLEDGED_MAX));
+    let mut transport = transport(limits);
+    transport.ack_frequency_config(Some(acknowledgements));
     transport
 }
 
@@ -395,105 +351,24 @@ pub fn reachable(bound: SocketAddr) -> SocketAddr {
 /// # Errors
 /// If the OS reports an error.
 pub fn bind_socket(listen: SocketAddr) -> io::Result<UdpSocket> {
-    let is_both = listen.ip() == Ipv6Addr::UNSPECIFIED;
-    let socket = match socket2::Socket::new(socket2::Domain::for_address(listen), socket2::Type::DGRAM, None)
-    {
-        Err(_) if is_both => return bind_socket((Ipv4Addr::UNSPECIFIED, listen.port()).into()),
+    let socket = match socket_for(listen, socket2::Type::DGRAM) {
+        Err(_) if listen.ip() == Ipv6Addr::UNSPECIFIED => {
+            return bind_socket((Ipv4Addr::UNSPECIFIED, listen.port()).into());
+        }
         socket => socket?,
     };
-    if is_both {
-        socket.set_only_v6(false)?;
-    }
     // The OS may silently cap the size. A smaller buffer only costs throughput.
     drop(socket.set_recv_buffer_size(RECEIVE_BUFFER));
-    socket.set_nonblocking(true)?;
     socket.bind(&listen.into())?;
     Ok(socket.into())
 }
 
-#[cfg(test)]
-mod tests {
-    use zipnet_core::crypto::key::NodeSecret;
-
-    use super::*;
-
-    fn identity(number: u8) -> Identity {
-        Identity::from_secret(&NodeSecret::from_bytes([number; 32]))
+/// A socket that does not block, and that covers IPv4 too if it is for `[::]`.
+fn socket_for(address: SocketAddr, kind: socket2::Type) -> io::Result<socket2::Socket> {
+    let socket = socket2::Socket::new(socket2::Domain::for_address(address), kind, None)?;
+    if address.ip() == Ipv6Addr::UNSPECIFIED {
+        socket.set_only_v6(false)?;
     }
-
-    fn peer(number: u8) -> PeerId {
-        identity(number).peer()
-    }
-
-    fn link_at(number: u8, listen: &str) -> QuicLink {
-        QuicLink::bind(&identity(number), listen.parse().unwrap(), None, Limits { vector_bytes: 1024 })
-            .unwrap()
-    }
-
-    fn link(number: u8) -> QuicLink {
-        link_at(number, "127.0.0.1:0")
-    }
-
-    async fn connect(link: &QuicLink, found: Vec<SocketAddr>, wanted: &[PeerId]) -> Result<PeerId, String> {
-        let (name, until) = (Address("all.test:1".to_owned()), Instant::now() + HANDSHAKE_TIMEOUT);
-        link.connect(&name, found.into_iter(), wanted, until).await.map(|connection| connection.peer())
-    }
-
-    #[test]
-    fn a_restarted_peer_ends_the_connection_of_its_crashed_process() {
-        let [own, crashing] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
-        let (mine, other) = (own.block_on(async { link(1) }), crashing.block_on(async { link(2) }));
-        let address = other.address();
-        let connection = own.block_on(mine.dial(&address)).unwrap();
-        let theirs = crashing.block_on(other.accept()).unwrap();
-        crashing.block_on(async { theirs.send(Channel::Control, vec![1].into()) }).unwrap();
-        own.block_on(connection.receive()).unwrap();
-        // A dropped connection says goodbye in a task, which a runtime that has ended does not run.
-        let ended = crashing.handle().clone();
-        drop(crashing);
-        ended.block_on(async { drop((theirs, other)) });
-        own.block_on(async {
-            let _restarted = link_at(2, &address.0);
-            connection.send(Channel::Control, vec![1].into()).unwrap();
-            let ended = timeout(IDLE_TIMEOUT - KEEP_ALIVE, connection.receive()).await;
-            assert_eq!(ended, Ok(Err(LinkError::Closed(0))));
-        });
-    }
-
-    #[tokio::test]
-    async fn a_dead_address_holds_up_none_behind_it() {
-        let (mine, other) = (link(1), link(2));
-        // Receives packets but never replies.
-        let dead = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-        let (silent, alive) = (dead.local_addr().unwrap(), other.local_address().unwrap());
-        for order in [vec![silent, alive], vec![alive, silent], vec![silent, silent, silent, alive]] {
-            assert_eq!(connect(&mine, order, &[]).await, Ok(peer(2)));
-        }
-        assert_eq!(connect(&mine, Vec::new(), &[]).await, Err("the name has no address".to_owned()));
-    }
-
-    #[tokio::test]
-    async fn of_several_live_addresses_the_one_with_the_wanted_peer_is_used() {
-        let (mine, others) = (link(1), [link(2), link(3), link(4)]);
-        let all: Vec<_> = others.iter().map(|other| other.local_address().unwrap()).collect();
-        for number in 2..=4 {
-            assert_eq!(connect(&mine, all.clone(), &[peer(number)]).await, Ok(peer(number)));
-        }
-        let address = others[0].address();
-        assert_eq!(mine.dial_for(&address, &[peer(9)]).await.unwrap().peer(), peer(2));
-        let why = mine.why_unreachable(&address).unwrap();
-        assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
-    }
-
-    #[tokio::test]
-    async fn the_default_socket_dials_both_families_and_an_ipv4_socket_names_the_setting() {
-        let (both, v4) = (link_at(1, "[::]:0"), link(2));
-        assert_eq!(connect(&both, vec![v4.local_address().unwrap()], &[]).await, Ok(peer(2)));
-        let why = connect(&v4, vec!["[::1]:9".parse().unwrap()], &[]).await.unwrap_err();
-        assert!(why.contains("listen on [::] (ZIPNET_LISTEN)"), "{why}");
-        if UdpSocket::bind("[::1]:0").is_ok() {
-            let v6 = link_at(3, "[::1]:0");
-            assert_eq!(connect(&both, vec![v6.local_address().unwrap()], &[]).await, Ok(peer(3)));
-        }
-    }
+    socket.set_nonblocking(true)?;
+    Ok(socket)
 }

@@ -98,10 +98,17 @@ pub fn open_link(
 ) -> Result<QuicLink, StartupError> {
     config.bootstrap = addresses::bootstrap_with(path, &config.bootstrap).map_err(StartupError::Bootstrap)?;
     let limits = Limits { vector_bytes: config.build.params.vector_bytes() };
+    if let Some(proxy) = &config.proxy {
+        return Ok(QuicLink::through_proxy(identity, proxy.clone(), limits));
+    }
+
     let link = addresses::listen_with(identity, folder, &config.listen, config.advertise.clone(), limits)
         .map_err(StartupError::Listen)?;
     if config.role() == Role::Client {
         link.only_dial();
+        if config.uses_tcp {
+            link.fall_back_to_tcp();
+        }
     }
     Ok(link)
 }

@@ -14,7 +14,11 @@ use crate::value::Span;
 
 /// Whether the engine sets this variable for each node, so that scenarios may not. Examples are paths, addresses, the
 /// platform and the log format.
-pub(crate) const fn is_set_by_engine(variable: &Variable) -> bool {
+pub(crate) fn is_set_by_engine(variable: &Variable) -> bool {
+    // The key `ordered` of `[network]` stands for both.
+    if [zipnet_facts::variable::TCP, zipnet_facts::variable::PROXY].contains(&variable.name) {
+        return true;
+    }
     match variable.holds {
         Holds::SecretFile
         | Holds::File

@@ -2,12 +2,14 @@
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
-use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, FORMAT, INSTANCE, METRICS, STRANGERS_MAX, UNIVERSE};
+use zipnet_facts::variable::{
+    ADVERTISE, BOOTSTRAP, FORMAT, INSTANCE, METRICS, PROXY, STRANGERS_MAX, UNIVERSE,
+};
 
 use super::descriptor::{Descriptor, address_hints};
 use super::reader::Reader;
 use super::value::has_no_port;
-use super::{Format, PeerAddress, Warning, is_hidden, is_wildcard};
+use super::{Format, PeerAddress, Proxy, Warning, is_hidden, is_wildcard};
 use crate::connection::limits;
 use crate::connection::transport::Address;
 
@@ -60,6 +62,11 @@ impl Reader<'_> {
             );
         }
         advertise
+    }
+
+    pub(super) fn proxy(&mut self) -> Option<Proxy> {
+        let url = self.text(PROXY).filter(|_| self.role == Role::Client)?;
+        url.parse().map_err(|mistake| self.errors.push(mistake)).ok()
     }
 
     /// The limit on connections from unregistered peers.

@@ -244,7 +244,9 @@ impl ConnectionLimits {
     }
 
     /// Reclassifies peers that have become members or registered clients, which frees their previous capacity.
-    pub fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) {
+    /// Returns their connections.
+    pub fn promote_all(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) -> Vec<ConnectionId> {
+        let mut promoted = Vec::new();
         let waiting: Vec<_> = self.strangers.iter().chain(&self.newcomers).copied().collect();
         for id in waiting {
             let Some(held) = self.held.get(&id).copied() else { continue };
@@ -253,9 +255,16 @@ impl ConnectionLimits {
             if belongs && self.place(id, held.origin, now).is_ok() {
                 self.release(id, held);
                 self.held.insert(id, Held { standing: Some(now), ..held });
+                promoted.push(id);
             }
         }
         self.check();
+        promoted
+    }
+
+    /// Like [`Self::promote_all`], without a result.
+    pub fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) {
+        self.promote_all(standing);
     }
 
     /// Removes a closed connection.

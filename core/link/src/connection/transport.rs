@@ -8,6 +8,8 @@ use core::time::Duration;
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 
+use super::route::Path;
+
 /// The longest address. A DNS name may have 253 characters, but server names are far shorter.
 pub const ADDRESS_LEN_MAX: usize = 200;
 
@@ -120,6 +122,15 @@ pub trait Connection: Clone + Send + Sync + 'static {
     fn origin(&self) -> Option<Origin> {
         None
     }
+
+    /// What carries the connection, if the transport has a choice.
+    fn path(&self) -> Option<Path> {
+        None
+    }
+
+    /// Says that the peer is a member of the committee or a registered client, so that no other peer may take this
+    /// connection's place. Idempotent.
+    fn reserve(&self) {}
 
     /// Lifts the limits on unregistered peers, once a proof or the log shows that the peer belongs to the instance.
     /// Outbound connections are never limited. Idempotent, and a no-op if the transport has no such limits.

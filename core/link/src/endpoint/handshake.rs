@@ -68,7 +68,8 @@ impl<H: Host> Endpoint<H> {
 
     /// Moves peers that have become members or clients out of the quota and the limits for unregistered peers.
     pub(super) fn promote_connections(&mut self, driver: &dyn Driver<H>) {
-        self.links.limits.promote(|peer| standing(driver, &self.members, peer));
+        let promoted = self.links.limits.promote_all(|peer| standing(driver, &self.members, peer));
+        promoted.into_iter().filter_map(|id| self.links.get(id)).for_each(|entry| entry.connection.reserve());
         self.lift_limits(driver);
     }
 
@@ -158,6 +159,9 @@ impl<H: Host> Endpoint<H> {
             entry.connection.trust();
         }
         let known = self.standing(driver, &peer, hello.role);
+        if known != ConnectionClass::Stranger {
+            entry.connection.reserve();
+        }
         if let Err(full) = self.links.limits.settle(id, known) {
             self.rejected("link", full.name(), peer);
             return self.refuse(driver, id, peer, Refusal::Full);

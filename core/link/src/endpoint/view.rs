@@ -10,6 +10,8 @@ use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
 use crate::connection::attestation::Shows;
 use crate::connection::frame::Refusal;
+use crate::connection::route::Path;
+use crate::connection::transport::Connection as _;
 use crate::endpoint::driver::Status;
 use crate::event::Event;
 use crate::host::Host;
@@ -55,8 +57,18 @@ impl<H: Host> Endpoint<H> {
             refusing_aggregators: refusing(|_, role| role == Some(Role::Aggregator)),
             unlisted_by: refusing(|reason, _| reason == Refusal::NotListed),
             offers: self.offer_view(),
+            path: self.client_path(aggregator),
             warnings,
         }
+    }
+
+    fn client_path(&self, aggregator: Option<PeerId>) -> Option<Path> {
+        if self.own.role != Role::Client {
+            return None;
+        }
+        let relays = self.links.peers(Role::Aggregator);
+        let mut peers = aggregator.into_iter().chain(relays).chain(self.links.peers(Role::Server));
+        peers.find_map(|peer| self.links.link(&peer))?.connection.path()
     }
 
     /// The reasons for which peers that this node needs have refused it within the last minute.
@@ -132,6 +144,7 @@ impl<H: Host> Endpoint<H> {
             refusing_aggregators: common.refusing_aggregators,
             unlisted_by: common.unlisted_by,
             offers: common.offers,
+            path: common.path,
             ..view
         }
     }

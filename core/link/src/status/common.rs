@@ -9,6 +9,7 @@ use zipnet_core::types::id::PeerId;
 
 use super::round::Progress;
 use crate::connection::offer::OfferView;
+use crate::connection::route::Path;
 
 /// What a node of any role knows about itself and its links.
 #[derive(Clone, Debug)]
@@ -41,6 +42,8 @@ pub struct CommonView {
     pub unlisted_by: BTreeSet<PeerId>,
     /// The peers whose operators have applied another description.
     pub offers: OfferView,
+    /// The path of a client's link with its aggregator, or else with another node.
+    pub path: Option<Path>,
     /// Warnings that are already worded.
     pub warnings: Vec<String>,
 }

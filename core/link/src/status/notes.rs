@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use zipnet_core::committee::BARRED_ROUNDS;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, MAX_ABSENT};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, FOLD_DEADLINE, MAX_ABSENT};
 
 use super::Diagnostic;
 use super::aggregator::AggregatorView;
@@ -294,6 +294,18 @@ fn of_client(view: &ClientView, notes: &mut Notes) {
         let text =
             format!("the aggregator says that rounds wait for members: {online} online, {needed} needed");
         notes.add("members-missing", &[], text);
+    }
+    let misses_rounds = view.attendance.left_out > 0 || !view.attendance.is_recently_included;
+    if let Some(path) = view.common.path.filter(|_| misses_rounds)
+        && let Some(deadline) = path.fold_deadline_needed()
+    {
+        let text = format!(
+            "a round trip {} takes {:.1} s, so this client's envelopes may be late: use a faster connection, or ask \
+             the operators for a {FOLD_DEADLINE} of at least {deadline}s",
+            path.route,
+            path.round_trip.as_secs_f64()
+        );
+        notes.add("slow-link", &[], text);
     }
     if let Some(relay) = view.routing.as_ref().and_then(|routing| routing.in_use) {
         notes.add("relay", &[relay], format!("this client uses relay {}", relay.short()));

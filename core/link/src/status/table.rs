@@ -21,6 +21,9 @@ impl fmt::Display for Status {
             row("leader", self.leader.as_deref().unwrap_or("none"))?;
         }
         row("aggregator", self.aggregator.as_deref().unwrap_or("none"))?;
+        if let (Some(route), Some(round_trip)) = (&self.route, self.round_trip_ms) {
+            row("route", &format!("{route}, with a round trip of {round_trip} ms"))?;
+        }
         // A client knows neither the number of clients nor the participant floor.
         if self.role == Role::Server.name() || self.role == Role::Aggregator.name() {
             let floor =

@@ -18,6 +18,7 @@ use super::server::Admission;
 use crate::committee::founding::Step;
 use crate::committee::members::{Removal, ServerState};
 use crate::connection::offer::OfferView;
+use crate::connection::route::Path;
 
 /// The state of a node of any role. Fields that its role does not have keep the values of [`View::lonely`].
 #[derive(Clone, Debug)]
@@ -72,6 +73,8 @@ pub struct View {
     pub hidden_round_age: Duration,
     /// The peers whose operators have applied another description.
     pub offers: OfferView,
+    /// See [`CommonView::path`](super::CommonView::path).
+    pub path: Option<Path>,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries of that variable, if there are several.
@@ -258,6 +261,7 @@ impl View {
             is_resuming: false,
             hidden_round_age: Duration::ZERO,
             offers: OfferView::default(),
+            path: None,
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),

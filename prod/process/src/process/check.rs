@@ -123,12 +123,6 @@ async fn ports(
             |node: &Option<Listening>| node.as_ref().is_none_or(|node| port(node) == Some(wanted.port()));
         error.kind() == ErrorKind::AddrInUse && running.is_some_and(is_held)
     };
-    let mut wanted = addresses::resolve(&config.listen).map_err(GroundError::Listen)?;
-    if let Err(error) = network::bind_socket(wanted)
-        && !will_be_free(&error, wanted, |node| node.udp_port)
-    {
-        return Err(GroundError::Listen(addresses::not_bound(wanted, &error)).into());
-    }
     if let Some(address) = &config.metrics {
         let wanted = addresses::resolve(address).map_err(GroundError::Listen)?;
         if let Err(error) = observation::listen(&wanted.to_string()).await
@@ -136,6 +130,16 @@ async fn ports(
         {
             return Err(NoStart::metrics(address, &error));
         }
+    }
+    if config.proxy.is_some() {
+        return Ok(Address("0.0.0.0:0".to_owned()));
+    }
+
+    let mut wanted = addresses::resolve(&config.listen).map_err(GroundError::Listen)?;
+    if let Err(error) = network::bind_socket(wanted)
+        && !will_be_free(&error, wanted, |node| node.udp_port)
+    {
+        return Err(GroundError::Listen(addresses::not_bound(wanted, &error)).into());
     }
     let saved = std::fs::read_to_string(folder.join(PORT)).ok().and_then(|port| port.trim().parse().ok());
     if let (0, Some(port)) = (wanted.port(), saved) {

@@ -26,6 +26,7 @@ class Options(TypedDict, total=False):
     archive_wait: float | None
     relays: Sequence[str] | None
     send_delay: int | None
+    proxy: str | None
 
 
 class Config:
@@ -43,6 +44,7 @@ class Config:
     - `send_delay`: the mean number of rounds that a message waits at random. The default is the
       descriptor's, or else 0. Overriding the descriptor's delay or cadence causes a warning.
     - `listen`: the local UDP address, by default "[::]:0".
+    - `proxy`: connect only through this proxy, such as "socks5://127.0.0.1:9050" for Tor.
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.
     - `tdx_attestation`: present quotes of the TDX guest that the program runs in.

@@ -78,6 +78,10 @@ pub(super) struct Board {
     pub(super) save_failure: Option<String>,
     /// The participant floor of the client's last round, or 1 before it.
     pub(super) round_floor: u32,
+    /// What carries the client's link, by the name in its status.
+    pub(super) route: Option<String>,
+    /// The client's note that its link is too slow.
+    pub(super) slow_link: Option<String>,
     started: u64,
     standing: Standing,
     has_connected: bool,
@@ -104,6 +108,8 @@ impl Board {
             period: Period::default(),
             save_failure: None,
             round_floor: 1,
+            route: None,
+            slow_link: None,
             started: now,
             standing: Standing::Disconnected,
             has_connected: false,
@@ -132,6 +138,8 @@ impl Board {
         let alert = self.contradiction.clone().or(unconfirmed.map(|(_, sentence)| sentence));
         let advice = if phase.advice().is_empty() && has_just_joined {
             wording::JUST_JOINED.to_owned()
+        } else if !phase.advice().is_empty() && self.slow_link.is_some() && self.may_be_late() {
+            format!("{} {}", wording::SLOW_LINK, phase.advice())
         } else {
             phase.advice()
         };
@@ -151,7 +159,8 @@ impl Board {
             "progress": progress.unwrap_or_default(),
             "shows_request": self.standing == Standing::Excluded || !self.has_taken_part,
             "has_just_joined": has_just_joined,
-            "causes": self.causes,
+            "route": wording::route(self.route.as_deref()),
+            "causes": Vec::from_iter(self.causes.iter().chain(&self.slow_link)),
             "warnings": self.warnings,
             "first": list.first_id(),
             "entries": Vec::from_iter(list.entries_from(from)),
@@ -210,6 +219,14 @@ impl Board {
         (self.standing, self.has_just_joined) = (standing, has_just_joined);
         self.has_taken_part |= standing == Standing::TakingPart;
         self.has_connected |= self.is_connected();
+    }
+
+    /// Whether late envelopes can explain the client's standing.
+    const fn may_be_late(&self) -> bool {
+        matches!(
+            self.standing,
+            Standing::LeftOut | Standing::Stalled | Standing::Registering | Standing::WaitingForMembers(_)
+        )
     }
 
     const fn is_connected(&self) -> bool {

@@ -45,7 +45,7 @@ pub(super) async fn install(
     if !variables.is_empty() {
         let names = Vec::from_iter(variables.into_keys()).join(", ");
         super::say(&format!(
-            "The service fetches archives with these variables of your shell: {names}. Links to nodes never use a proxy."
+            "The service fetches archives with these variables of your shell: {names}. They do not apply to links, or with --proxy."
         ));
     }
     Ok(name)

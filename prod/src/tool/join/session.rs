@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
-use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Warning};
+use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Status, Warning};
 use zipnet_transport::system::wall_clock;
 
 use super::board::{Board, Interruption, Membership, Refusal, SharedBoard};
@@ -94,10 +94,7 @@ async fn take_part(
         tokio::select! {
             _ = look.tick() => {
                 let Some(status) = publisher.status().await else { break };
-                let is_new = status.notes().iter().any(|note| note.name() == "just-joined");
-                let causes = Vec::from_iter(status.causes().iter().map(ToString::to_string));
-                board.lock().set_status(status.standing(), &causes, is_new);
-                board.lock().round_floor = status.round_floor();
+                show_status(board, &status);
                 let title = board.lock().phase(wall_clock()).title();
                 if std::mem::replace(&mut printed, title) != title {
                     terminal::to_stderr(title);
@@ -130,6 +127,18 @@ async fn take_part(
         }
     }
     Ok(publisher.close().await?)
+}
+
+fn show_status(board: &SharedBoard, status: &Status) {
+    let notes = status.notes();
+    let note = |name: &str| notes.iter().find(|note| note.name() == name);
+    let causes = Vec::from_iter(status.causes().iter().map(ToString::to_string));
+
+    let mut board = board.lock();
+    board.set_status(status.standing(), &causes, note("just-joined").is_some());
+    board.round_floor = status.round_floor();
+    board.route = status.route().map(str::to_owned);
+    board.slow_link = note("slow-link").map(ToString::to_string);
 }
 
 /// Returns the message's id, its receipt and the notice for its author. Calls must not overlap, or two tabs could send

@@ -11,7 +11,7 @@ use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
-    MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, UNIVERSE,
+    MIN_SERVERS, NUM_SLOTS, PROXY, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, TCP, UNIVERSE,
 };
 use zipnet_reader::Positions;
 
@@ -19,7 +19,7 @@ use crate::error::{CliError, Outcome};
 use crate::{flags, terminal};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
-const READ: [&str; 16] = [
+const READ: [&str; 18] = [
     DESCRIPTOR,
     INSTANCE,
     UNIVERSE,
@@ -36,6 +36,8 @@ const READ: [&str; 16] = [
     MANIFEST,
     RELEASE_KEY,
     COLLATERAL,
+    TCP,
+    PROXY,
 ];
 
 /// Adds the flags of a reader. `from` is the help of `--from`.

@@ -7,6 +7,7 @@ use std::{fmt, fs, io};
 use zipnet_core::archive::{File, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
+use zipnet_link::config::Proxy;
 use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 
@@ -33,6 +34,13 @@ impl Source {
         let client =
             is_url.then(|| Client::new("zipnet", None, false, Limits::patient(0).time).silence(SILENCE));
         Self { location: location.to_owned(), client }
+    }
+
+    /// Fetches a URL only through this proxy, if there is one.
+    #[must_use]
+    pub fn through(self, proxy: Option<&Proxy>) -> Self {
+        let Some(proxy) = proxy else { return self };
+        Self { client: self.client.map(|client| client.through(proxy.clone())), ..self }
     }
 
     /// Fetches the index.

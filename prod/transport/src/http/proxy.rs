@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 use ureq::Proxy;
+use zipnet_link::config::{self, ProxyProtocol};
 
 /// The proxy variables of this process. A value that is not UTF-8 is kept, so that it fails instead of being ignored.
 pub(super) fn variables() -> BTreeMap<String, String> {
@@ -43,6 +44,24 @@ pub(super) fn choose(
             "{name} is invalid: expected an http, https, socks4, socks4a, socks5 or socks5h URL"
         ))
     })
+}
+
+/// The proxy of `ZIPNET_PROXY`, which resolves every name itself.
+pub(super) fn convert(proxy: &config::Proxy) -> io::Result<Proxy> {
+    let protocol = match proxy.protocol {
+        ProxyProtocol::Socks5 => ureq::ProxyProtocol::Socks5h,
+        ProxyProtocol::Http => ureq::ProxyProtocol::Http,
+    };
+    let host = match proxy.address.ip() {
+        IpAddr::V4(ip) => ip.to_string(),
+        IpAddr::V6(ip) => format!("[{ip}]"),
+    };
+
+    let mut builder = Proxy::builder(protocol).host(&host).port(proxy.address.port()).resolve_target(false);
+    if let Some((user, password)) = &proxy.credentials {
+        builder = builder.username(user).password(password);
+    }
+    builder.build().map_err(|_| io::Error::other(format!("the proxy {proxy} cannot be used for archives")))
 }
 
 fn is_exempt(list: &str, host: &str) -> bool {

@@ -2,18 +2,20 @@
 
 use core::fmt;
 use core::time::Duration;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use quinn::{ConnectionError, SendDatagramError, VarInt};
 use tokio::time::timeout;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
+use zipnet_link::connection::route::{Path, Route};
 use zipnet_link::connection::transport::{Address, Channel, Connection, LinkError, LinkVersion, Origin};
 
 use super::inbound::{Inbound, PeerState};
 use super::outbound::Outbound;
+use super::waiting::Place;
 use super::{Limits, tls};
 use crate::activity::{Activity, report};
 
@@ -27,8 +29,17 @@ const LINGER: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub struct QuicConnection(Arc<Inner>);
 
+/// A handle that does not keep its connection open.
+pub(super) struct WeakConnection {
+    inner: Weak<Inner>,
+    quic: quinn::Connection,
+}
+
 struct Inner {
     peer: PeerId,
+    route: Route,
+    /// An inbound tunnel's place among those of unregistered peers.
+    place: OnceLock<Weak<Place>>,
     version: LinkVersion,
     exporter: [u8; 32],
     dialled: Option<Address>,
@@ -41,13 +52,20 @@ struct Inner {
 
 impl QuicConnection {
     /// Wraps a connection after its handshake. Returns `None` if the peer presented no key.
-    pub(super) fn new(quic: quinn::Connection, dialled: Option<Address>, limits: Limits) -> Option<Self> {
+    pub(super) fn new(
+        quic: quinn::Connection,
+        route: Route,
+        dialled: Option<Address>,
+        limits: Limits,
+    ) -> Option<Self> {
         let (peer, version) = (tls::peer(&quic)?, tls::version(&quic)?);
         let mut exporter = [0; 32];
         quic.export_keying_material(&mut exporter, b"EXPORTER-zipnet-link-v1", b"").ok()?;
         let is_outbound = dialled.is_some();
         let connection = Self(Arc::new(Inner {
             peer,
+            route,
+            place: OnceLock::new(),
             version,
             exporter,
             dialled,
@@ -63,12 +81,30 @@ impl QuicConnection {
         Some(connection)
     }
 
+    pub(super) fn hold_until_reserved(&self, place: Weak<Place>) {
+        self.0.place.get_or_init(|| place);
+    }
+
+    pub(super) fn downgrade(&self) -> WeakConnection {
+        WeakConnection { inner: Arc::downgrade(&self.0), quic: self.0.quic.clone() }
+    }
+
     /// The bytes sent and received so far, including the IP and UDP headers.
     #[must_use]
     pub fn ip_bytes(&self) -> [u64; 2] {
         let (quic, stats) = (&self.0.quic, self.0.quic.stats());
         let headers = if quic.remote_address().ip().to_canonical().is_ipv4() { 28 } else { 48 };
         [stats.udp_tx, stats.udp_rx].map(|udp| udp.bytes + udp.datagrams * headers)
+    }
+}
+
+impl WeakConnection {
+    pub(super) fn upgrade(&self) -> Option<QuicConnection> {
+        self.inner.upgrade().map(QuicConnection)
+    }
+
+    pub(super) async fn closed(&self) {
+        self.quic.closed().await;
     }
 }
 
@@ -101,6 +137,16 @@ impl Connection for QuicConnection {
 
     fn origin(&self) -> Option<Origin> {
         Some(Origin::of(self.0.quic.remote_address().ip()))
+    }
+
+    fn path(&self) -> Option<Path> {
+        Some(Path { route: self.0.route, round_trip: self.0.quic.rtt() })
+    }
+
+    fn reserve(&self) {
+        if let Some(place) = self.0.place.get().and_then(Weak::upgrade) {
+            place.leave();
+        }
     }
 
     fn trust(&self) {

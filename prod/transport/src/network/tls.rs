@@ -6,21 +6,28 @@
 use std::sync::{Arc, LazyLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
+use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert};
+use rustls::crypto::ring::kx_group;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
+use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoClientAuth, NoServerSessionStorage};
 use rustls::sign::CertifiedKey;
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme,
+    CertificateError, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error, NamedGroup,
+    PeerIncompatible, SignatureScheme,
 };
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::connection::transport::LinkVersion;
 
+use super::hybrid::X25519MlKem768;
+
 /// A placeholder for the server name that TLS requires. Peers are identified by their keys.
 pub const SERVER_NAME: &str = "zipnet";
+
+/// The ALPN id of a tunnel, which names the format of its frames.
+const TUNNEL_PROTOCOL: &[u8] = b"zipnet-tcp/1";
 
 /// The DER prefix of an ed25519 `SubjectPublicKeyInfo` (RFC 8410). The 32-byte key follows it.
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -36,12 +43,17 @@ pub fn server(identity: &Identity) -> quinn::crypto::rustls::QuicServerConfig {
 }
 
 fn server_config(identity: &Identity) -> rustls::ServerConfig {
+    let mut config = server_with(identity, Arc::new(AnyKey));
+    config.alpn_protocols = protocols();
+    config
+}
+
+fn server_with(identity: &Identity, verifier: Arc<dyn ClientCertVerifier>) -> rustls::ServerConfig {
     let mut config = rustls::ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
-        .with_client_cert_verifier(Arc::new(AnyKey))
+        .with_client_cert_verifier(verifier)
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified(identity))));
-    config.alpn_protocols = protocols();
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config
@@ -54,19 +66,38 @@ pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
 }
 
 fn client_config(identity: &Identity) -> rustls::ClientConfig {
-    // The accepting side picks P-384 whenever it is offered, which takes many times as long. Round keys rely on X25519 in
-    // any case.
-    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1];
-    let provider = Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) });
-    let mut config = rustls::ClientConfig::builder_with_provider(provider)
+    let key = Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity)));
+    let mut config = client_builder().with_client_cert_resolver(key);
+    config.alpn_protocols = protocols();
+    config.resumption = Resumption::disabled();
+    config
+}
+
+/// The configuration of the accepting end of a tunnel, which asks for no key.
+pub(super) fn tunnel_server(identity: &Identity) -> rustls::ServerConfig {
+    let mut config = server_with(identity, Arc::new(NoClientAuth));
+    config.alpn_protocols = vec![TUNNEL_PROTOCOL.to_vec()];
+    config
+}
+
+/// The configuration of the dialling end of a tunnel. Only the QUIC handshake inside it authenticates the peers.
+pub(super) fn tunnel_client() -> rustls::ClientConfig {
+    let mut config = client_builder().with_no_client_auth();
+    config.alpn_protocols = vec![TUNNEL_PROTOCOL.to_vec()];
+    config.resumption = Resumption::disabled();
+    config
+}
+
+fn client_builder() -> ConfigBuilder<rustls::ClientConfig, WantsClientCert> {
+    // An accepting side of release 0.1.3 picks P-384 whenever it is offered, which takes many times as long.
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
+
+    rustls::ClientConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(AnyKey))
-        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity))));
-    config.alpn_protocols = protocols();
-    config.resumption = Resumption::disabled();
-    config
 }
 
 /// The authenticated peer, or `None` if it presented no ed25519 key.
@@ -89,9 +120,12 @@ fn protocols() -> Vec<Vec<u8>> {
 
 const SUPPORTED: &str = "the provider has what TLS 1.3 and QUIC need";
 
-#[expect(deprecated, reason = "ring has no post-quantum key exchange, and neither have the round keys")]
+/// ring's algorithms, with the post-quantum key exchange first.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    #[expect(deprecated, reason = "it is deprecated for lacking the key exchange that is added here")]
+    let mut provider = ring::default_provider();
+    provider.kx_groups = vec![&X25519MlKem768, kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    Arc::new(provider)
 }
 
 fn certified(identity: &Identity) -> Arc<CertifiedKey> {
@@ -237,19 +271,40 @@ mod tests {
         assert!(!config.ticketer.enabled());
     }
 
-    /// If the accepting side asked for another key share, it would cost a round trip.
-    #[test]
-    fn the_first_answer_settles_on_x25519() {
-        let identity = Identity::from_secret(&NodeSecret::from_bytes([7; 32]));
+    /// The key exchange that a handshake settles on. If the accepting side asked for another key share, it would cost a
+    /// round trip.
+    fn group_of(client: rustls::ClientConfig, server: rustls::ServerConfig) -> NamedGroup {
         let name = ServerName::try_from(SERVER_NAME).unwrap();
-        let mut dialling = rustls::ClientConnection::new(Arc::new(client_config(&identity)), name).unwrap();
-        let mut accepting = rustls::ServerConnection::new(Arc::new(server_config(&identity))).unwrap();
+        let mut dialling = rustls::ClientConnection::new(Arc::new(client), name).unwrap();
+        let mut accepting = rustls::ServerConnection::new(Arc::new(server)).unwrap();
+
         let mut hello = Vec::new();
         dialling.write_tls(&mut hello).unwrap();
         accepting.read_tls(&mut hello.as_slice()).unwrap();
         accepting.process_new_packets().unwrap();
-        let group = accepting.negotiated_key_exchange_group().map(|group| group.name());
-        assert_eq!(group, Some(rustls::NamedGroup::X25519));
         assert_eq!(accepting.handshake_kind(), Some(rustls::HandshakeKind::Full));
+
+        let mut answer = Vec::new();
+        accepting.write_tls(&mut answer).unwrap();
+        dialling.read_tls(&mut answer.as_slice()).unwrap();
+        dialling.process_new_packets().unwrap();
+        assert!(!dialling.is_handshaking());
+        dialling.negotiated_key_exchange_group().unwrap().name()
+    }
+
+    #[test]
+    fn the_first_answer_settles_on_the_hybrid_or_on_x25519_with_an_earlier_release() {
+        let identity = Identity::from_secret(&NodeSecret::from_bytes([7; 32]));
+        assert_eq!(group_of(client_config(&identity), server_config(&identity)), NamedGroup::X25519MLKEM768);
+        assert_eq!(group_of(tunnel_client(), tunnel_server(&identity)), NamedGroup::X25519MLKEM768);
+
+        let kx_groups = vec![kx_group::SECP384R1, kx_group::X25519, kx_group::SECP256R1];
+        let earlier = Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) });
+        let server = rustls::ServerConfig::builder_with_provider(earlier)
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .unwrap()
+            .with_client_cert_verifier(Arc::new(AnyKey))
+            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified(&identity))));
+        assert_eq!(group_of(client_config(&identity), server), NamedGroup::X25519);
     }
 }

@@ -1,6 +1,6 @@
 //! Starts with one wrong setting that is then corrected, for every variable that a scenario can set.
 
-use zipnet_facts::variable::{GATED_READERS, Holds, RELAY_OF, RELAYS};
+use zipnet_facts::variable::{GATED_READERS, Holds, PROXY, RELAY_OF, RELAYS, TCP};
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_scenarios_format::node::Role;
 
@@ -9,6 +9,7 @@ use super::{Committee, name, names};
 /// Wrong values of a variable. There are none for what the engine sets itself: paths, addresses and formats.
 fn wrong_values(variable: &Variable) -> &'static [&'static str] {
     match variable.holds {
+        _ if [TCP, PROXY].contains(&variable.name) => &[],
         Holds::Name => &["acme.typo"],
         Holds::Message => &["typo"],
         Holds::Secret => &["secret:typo", "secret:typo-2"],

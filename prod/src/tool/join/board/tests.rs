@@ -165,7 +165,7 @@ fn only_a_message_that_was_not_revealed_may_be_sent_again() {
 fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
     let (mut board, mut titles) = (board(), std::collections::BTreeSet::new());
     for (standing, words) in [
-        (Standing::Disconnected, "UDP"),
+        (Standing::Disconnected, "any proxy"),
         (Standing::OutdatedDescriptor, "only from an operator whom you trust"),
         (Standing::ConnectedElsewhere, "another computer"),
         (Standing::Refused(zipnet_facts::Refusal::Attestation), "only from an operator whom you trust"),
@@ -187,7 +187,7 @@ fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
             phase.advice().contains(words) && phase.advice().contains("withdraw your waiting"),
             "{standing:?}"
         );
-        assert_eq!(phase.advice().contains("UDP"), standing == Standing::Disconnected);
+        assert_eq!(phase.advice().contains("any proxy"), standing == Standing::Disconnected);
         assert!(titles.insert(phase.title()) && !phase.title().contains("Taking part"), "{standing:?}");
     }
 }

@@ -55,7 +55,7 @@ impl Phase {
         let cause = match standing {
             Standing::TakingPart => return String::new(),
             Standing::Disconnected => {
-                "The instance does not answer, and the program keeps trying. Check that your network allows UDP."
+                "The instance does not answer, and the program keeps trying. Check your network, and any proxy."
             }
             Standing::OutdatedDescriptor => {
                 "The nodes claim that your descriptor does not match them. Ask the operators for the current one, and \
@@ -103,6 +103,20 @@ impl Phase {
         )
     }
 }
+
+/// How the client is connected, by the name in its status. It is empty without a link.
+pub(super) fn route(name: Option<&str>) -> &'static str {
+    match name {
+        Some("udp") => "Connected over UDP.",
+        Some("tcp") => "Connected over TCP, because UDP does not get through.",
+        Some("proxy") => "Connected through your proxy.",
+        Some(_) | None => "",
+    }
+}
+
+/// Precedes the advice of a member who takes no part while its link is slow.
+pub(super) const SLOW_LINK: &str = "Your connection may be too slow for the group's rounds. The technical details on \
+                                    this page say what the operators can change.";
 
 /// A client cannot tell an outage from a change of operators, floors or addresses, which lasts until its member acts.
 fn descriptor_advice(standing: Standing) -> String {

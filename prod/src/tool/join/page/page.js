@@ -10,7 +10,7 @@
  *   membership: Membership, phase: string, title: string, advice: string, alerts: string[], knowledge: string,
  *   floor: string, kept: string, progress: string, shows_request: boolean, causes: string[], warnings: string[],
  *   first: number, entries: Entry[], entry_count: number, ahead: Entry[], message_count: number, own: Own[],
- *   storage: string,
+ *   storage: string, route: string,
  * }} State
  */
 
@@ -191,6 +191,7 @@ function show(state) {
   const notice = state.alerts[0] ?? state.advice;
   const texts = { instance, fingerprint, sequences, request, knowledge, floor, kept, storage, progress, notice };
   for (const [id, text] of Object.entries(texts)) setText(byId(id), text);
+  setText(byId("route"), state.route);
   showPhase(state.phase, state.title);
   const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
   showDetails([`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);

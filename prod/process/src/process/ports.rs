@@ -1,0 +1,55 @@
+//! A node's TCP ports: that of its metrics, and that of clients without UDP. Both may have the same number.
+
+use zipnet_core::types::id::Role;
+use zipnet_facts::variable::TCP;
+use zipnet_node::config::Config;
+use zipnet_world::network::QuicLink;
+
+use super::NoStart;
+use crate::admin::Listening;
+use crate::observation::{self, Observed, pages};
+
+/// The metrics are bound first, because a node must have the port that its operator has named for them.
+pub(super) async fn open(
+    config: &Config,
+    link: &QuicLink,
+    observed: Observed,
+    warn: impl Fn(String),
+) -> Result<Listening, NoStart> {
+    let metrics = match &config.metrics {
+        Some(address) => {
+            Some(observation::listen(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?)
+        }
+        None => None,
+    };
+    let udp = link.local_address().ok();
+    let listening = Listening {
+        udp_port: udp.map(|local| local.port()),
+        metrics_port: metrics
+            .as_ref()
+            .and_then(|listener| listener.local_addr().ok())
+            .map(|local| local.port()),
+    };
+    let is_shared = listening.metrics_port == listening.udp_port;
+
+    let mut links = None;
+    if let Some(address) = udp.filter(|_| config.uses_tcp && config.role() != Role::Client) {
+        match link.listen_on_tcp(metrics.as_ref().filter(|_| is_shared)) {
+            Ok(acceptor) => links = Some(acceptor),
+            Err(reason) => warn(format!(
+                "failed to listen on {address} (TCP): {reason}; members without UDP cannot reach this node. Free that \
+                 port and restart, or set {TCP}=false"
+            )),
+        }
+    }
+
+    let pages = pages().with_state(observed);
+    match (metrics, links.filter(|_| is_shared)) {
+        (Some(metrics), Some(links)) => {
+            drop(tokio::spawn(observation::serve_beside_links(metrics, pages, links)))
+        }
+        (Some(metrics), None) => drop(tokio::spawn(observation::serve(metrics, pages))),
+        (None, _) => {}
+    }
+    Ok(listening)
+}

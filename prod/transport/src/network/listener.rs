@@ -1,0 +1,175 @@
+//! Accepts connections over UDP and TCP. Both count against the same limits on handshakes.
+
+use core::time::Duration;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use socket2::{SockRef, Socket, Type};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::timeout;
+use zipnet_link::connection::limits;
+use zipnet_link::connection::route::{Route, TcpLimits};
+
+use super::tunnel::Tunnels;
+use super::waiting::Waiting;
+use super::{HANDSHAKE_TIMEOUT, Limits, QuicConnection, TUNNEL_HANDSHAKE_TIMEOUT, socket_for};
+
+/// The hard limit on connections over UDP. It leaves room for opening and closing ones above the number that
+/// [`zipnet_link::connection::limits`] lets the node keep.
+const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
+/// With this many pending handshakes, new peers must first validate their address with a QUIC retry.
+const HANDSHAKES_BEFORE_RETRY: usize = 64;
+/// The maximum number of pending handshakes. At the limit, a new one evicts a slow one.
+const HANDSHAKES_MAX: usize = 1_024;
+/// The maximum number of pending handshakes from one network address.
+const HANDSHAKES_PER_ADDRESS: usize = HANDSHAKES_MAX / 4;
+/// How many TCP connections the kernel keeps until they are accepted.
+const TCP_BACKLOG: i32 = 1_024;
+/// The pause after the system has failed to accept a TCP connection, for example for lack of files.
+const ACCEPT_RETRY: Duration = Duration::from_millis(100);
+
+/// Makes handshakes, and queues the established connections for the node.
+#[derive(Clone)]
+pub(super) struct Listener {
+    handshakes: Waiting,
+    accepted: mpsc::Sender<QuicConnection>,
+    limits: Limits,
+}
+
+/// Takes TCP connections for a node. Clones share the limits.
+#[derive(Clone)]
+pub struct TcpAcceptor {
+    listener: Listener,
+    tunnels: Arc<Tunnels>,
+    /// Each connection holds a permit.
+    files: Arc<Semaphore>,
+    unregistered: Waiting,
+}
+
+impl Listener {
+    pub(super) fn new(accepted: mpsc::Sender<QuicConnection>, limits: Limits) -> Self {
+        Self { handshakes: Waiting::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS), accepted, limits }
+    }
+
+    pub(super) async fn accept_udp(self, endpoint: quinn::Endpoint) {
+        while let Some(incoming) = endpoint.accept().await {
+            if endpoint.open_connections() >= CONNECTIONS_MAX {
+                incoming.refuse();
+                continue;
+            }
+            if self.handshakes.len() >= HANDSHAKES_BEFORE_RETRY && !incoming.remote_address_validated() {
+                // A retry fails only if the address is already validated.
+                drop(incoming.retry());
+                continue;
+            }
+            let Some(place) = self.handshakes.enter(incoming.remote_address().ip()) else {
+                incoming.refuse();
+                continue;
+            };
+
+            let (accepted, limits) = (self.accepted.clone(), self.limits);
+            drop(tokio::spawn(async move {
+                let handshake =
+                    async { timeout(HANDSHAKE_TIMEOUT, incoming.accept().ok()?).await.ok()?.ok() };
+                let quic = place.unless_evicted(handshake).await?;
+                drop(place);
+                accepted.send(QuicConnection::new(quic, Route::Udp, None, limits)?).await.ok()
+            }));
+        }
+    }
+}
+
+impl TcpAcceptor {
+    /// The first byte of every tunnel, which is that of a TLS handshake. No HTTP request begins with it.
+    pub const FIRST_BYTE: u8 = 0x16;
+
+    pub(super) fn new(listener: Listener, tunnels: Arc<Tunnels>, limits: TcpLimits) -> Self {
+        let files = Arc::new(Semaphore::new(limits.connections));
+        let unregistered = Waiting::new(limits.unregistered, limits.unregistered_per_origin);
+        Self { listener, tunnels, files, unregistered }
+    }
+
+    pub(super) async fn accept_all(self, port: TcpListener) {
+        loop {
+            match port.accept().await {
+                Ok((stream, _)) => self.accept(stream),
+                Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
+            }
+        }
+    }
+
+    /// Serves a connection in a task of its own, or closes it at once if there is no room.
+    pub fn accept(&self, stream: TcpStream) {
+        drop(self.admit(stream).map(tokio::spawn));
+    }
+
+    fn admit(&self, stream: TcpStream) -> Option<impl Future<Output = Option<()>> + use<>> {
+        let from = stream.peer_addr().ok()?.ip();
+        let pending = self.listener.handshakes.enter(from)?;
+        let unregistered = Arc::new(self.unregistered.enter(from)?);
+        let file = Arc::clone(&self.files).try_acquire_owned().ok()?;
+
+        let Listener { accepted, limits, .. } = self.listener.clone();
+        let (tunnels, place) = (Arc::clone(&self.tunnels), Arc::downgrade(&unregistered));
+        let serve = async move {
+            let handshake =
+                async { timeout(TUNNEL_HANDSHAKE_TIMEOUT, tunnels.accept(stream)).await.ok()?.ok() };
+            let tunnel = pending.unless_evicted(handshake).await?;
+            drop(pending);
+
+            let connection = QuicConnection::new(tunnel.quic.clone(), Route::Tcp, None, limits)?;
+            connection.hold_until_reserved(place);
+            accepted.send(connection).await.ok()?;
+            tunnel.run().await;
+            Some(())
+        };
+        Some(async move {
+            let _file = file;
+            unregistered.unless_evicted(serve).await
+        })
+    }
+}
+
+impl core::fmt::Debug for TcpAcceptor {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("TcpAcceptor").finish_non_exhaustive()
+    }
+}
+
+/// Raises this process's limit of open files as far as that is useful and allowed, and returns what fits into it.
+pub(super) fn tcp_limits() -> io::Result<TcpLimits> {
+    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
+    let wanted = hard.min(TcpLimits::FILES_WANTED);
+    let is_raised = soft < wanted && setrlimit(Resource::RLIMIT_NOFILE, wanted, hard).is_ok();
+    Ok(TcpLimits::new(if is_raised { wanted } else { soft }))
+}
+
+/// Binds a TCP port. `own` is another listener of this process with the same port number, and keeps its connections.
+///
+/// `None` if `own` already gets every connection to `address`.
+pub(super) fn bind_tcp(address: SocketAddr, own: Option<&TcpListener>) -> io::Result<Option<TcpListener>> {
+    let own_ip = own.map(TcpListener::local_addr).transpose()?.map(|own| own.ip());
+    if own_ip.is_some_and(|ip| ip == address.ip() || ip.is_unspecified()) {
+        return Ok(None);
+    }
+
+    let socket = socket_for(address, Type::STREAM)?;
+    socket.set_reuse_address(true)?;
+    let listen = |socket: &Socket| socket.bind(&address.into()).and_then(|()| socket.listen(TCP_BACKLOG));
+    match own.filter(|_| address.ip().is_unspecified()).map(SockRef::from) {
+        None => listen(&socket)?,
+        // Linux lets a wildcard address overlap a specific one only while both sockets have this option.
+        Some(own) => {
+            own.set_reuse_port(true)?;
+            socket.set_reuse_port(true)?;
+            let listening = listen(&socket);
+            own.set_reuse_port(false)?;
+            socket.set_reuse_port(false)?;
+            listening?;
+        }
+    }
+    TcpListener::from_std(socket.into()).map(Some)
+}

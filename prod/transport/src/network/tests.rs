@@ -1,0 +1,228 @@
+//! Tests how a link chooses among addresses and routes, and which TCP connections it keeps.
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::Instant;
+use zipnet_core::crypto::key::NodeSecret;
+use zipnet_link::connection::route::{Route, TcpLimits};
+
+use super::*;
+
+fn identity(number: u8) -> Identity {
+    Identity::from_secret(&NodeSecret::from_bytes([number; 32]))
+}
+
+fn peer(number: u8) -> PeerId {
+    identity(number).peer()
+}
+
+fn link_at(number: u8, listen: &str) -> QuicLink {
+    QuicLink::bind(&identity(number), listen.parse().unwrap(), None, Limits { vector_bytes: 1024 }).unwrap()
+}
+
+fn link(number: u8) -> QuicLink {
+    link_at(number, "127.0.0.1:0")
+}
+
+async fn connect(link: &QuicLink, found: Vec<SocketAddr>, wanted: &[PeerId]) -> Result<PeerId, String> {
+    let (name, until) = (Address("all.test:1".to_owned()), Instant::now() + HANDSHAKE_TIMEOUT);
+    let dial = Dial { link: &link.0, address: &name, wanted };
+    dial.over_udp(link.udp().unwrap(), &found, until).await.map(|connection| connection.peer())
+}
+
+#[test]
+fn a_restarted_peer_ends_the_connection_of_its_crashed_process() {
+    let [own, crashing] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+    let (mine, other) = (own.block_on(async { link(1) }), crashing.block_on(async { link(2) }));
+    let address = other.address();
+    let connection = own.block_on(mine.dial(&address)).unwrap();
+    let theirs = crashing.block_on(other.accept()).unwrap();
+    crashing.block_on(async { theirs.send(Channel::Control, vec![1].into()) }).unwrap();
+    own.block_on(connection.receive()).unwrap();
+    // A dropped connection says goodbye in a task, which a runtime that has ended does not run.
+    let ended = crashing.handle().clone();
+    drop(crashing);
+    ended.block_on(async { drop((theirs, other)) });
+    own.block_on(async {
+        let _restarted = link_at(2, &address.0);
+        connection.send(Channel::Control, vec![1].into()).unwrap();
+        let ended = timeout(IDLE_TIMEOUT - KEEP_ALIVE, connection.receive()).await;
+        assert_eq!(ended, Ok(Err(LinkError::Closed(0))));
+    });
+}
+
+#[tokio::test]
+async fn a_dead_address_holds_up_none_behind_it() {
+    let (mine, other) = (link(1), link(2));
+    // Receives packets but never replies.
+    let dead = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let (silent, alive) = (dead.local_addr().unwrap(), other.local_address().unwrap());
+    for order in [vec![silent, alive], vec![alive, silent], vec![silent, silent, silent, alive]] {
+        assert_eq!(connect(&mine, order, &[]).await, Ok(peer(2)));
+    }
+    assert_eq!(connect(&mine, Vec::new(), &[]).await, Err("the name has no address".to_owned()));
+}
+
+#[tokio::test]
+async fn of_several_live_addresses_the_one_with_the_wanted_peer_is_used() {
+    let (mine, others) = (link(1), [link(2), link(3), link(4)]);
+    let all: Vec<_> = others.iter().map(|other| other.local_address().unwrap()).collect();
+    for number in 2..=4 {
+        assert_eq!(connect(&mine, all.clone(), &[peer(number)]).await, Ok(peer(number)));
+    }
+    let address = others[0].address();
+    assert_eq!(mine.dial_for(&address, &[peer(9)]).await.unwrap().peer(), peer(2));
+    let why = mine.why_unreachable(&address).unwrap();
+    assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
+}
+
+#[tokio::test]
+async fn the_default_socket_dials_both_families_and_an_ipv4_socket_names_the_setting() {
+    let (both, v4) = (link_at(1, "[::]:0"), link(2));
+    assert_eq!(connect(&both, vec![v4.local_address().unwrap()], &[]).await, Ok(peer(2)));
+    let why = connect(&v4, vec!["[::1]:9".parse().unwrap()], &[]).await.unwrap_err();
+    assert!(why.contains("listen on [::] (ZIPNET_LISTEN)"), "{why}");
+    if UdpSocket::bind("[::1]:0").is_ok() {
+        let v6 = link_at(3, "[::1]:0");
+        assert_eq!(connect(&both, vec![v6.local_address().unwrap()], &[]).await, Ok(peer(3)));
+    }
+}
+
+/// Lets a link accept TCP at a port of its own, where nothing answers over UDP.
+async fn only_tcp(link: &QuicLink, limits: TcpLimits) -> Address {
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = Address(port.local_addr().unwrap().to_string());
+    let acceptor = TcpAcceptor::new(link.0.listener.clone(), Arc::clone(&link.0.tunnels), limits);
+    lock(&link.0.accepting).spawn(acceptor.accept_all(port));
+    address
+}
+
+fn falling_back(number: u8) -> QuicLink {
+    let link = link(number);
+    link.fall_back_to_tcp();
+    link
+}
+
+fn route(connection: &QuicConnection) -> Route {
+    connection.path().unwrap().route
+}
+
+async fn idle_stream(from: u8, to: &Address) -> TcpStream {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind((Ipv4Addr::new(127, 0, 0, from), 0).into()).unwrap();
+    socket.connect(to.0.parse().unwrap()).await.unwrap()
+}
+
+async fn is_closed(stream: &mut TcpStream) -> bool {
+    timeout(Duration::from_millis(300), stream.read_to_end(&mut Vec::new())).await.is_ok()
+}
+
+#[tokio::test]
+async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
+    let (client, node) = (falling_back(1), link(2));
+    let address = only_tcp(&node, TcpLimits::new(1_024)).await;
+    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
+    let accepted = node.accept().await.unwrap();
+    assert_eq!((route(&dialled), accepted.peer()), (Route::Tcp, peer(1)));
+    assert_eq!(dialled.exporter(), accepted.exporter());
+    assert_eq!(accepted.origin(), dialled.origin());
+
+    let long = bytes::Bytes::from(vec![7; 1 << 20]);
+    accepted.trust();
+    accepted.send(Channel::Bulk, long.clone()).unwrap();
+    assert_eq!(dialled.receive().await, Ok((Channel::Bulk, long)));
+
+    dialled.send(Channel::Control, vec![1].into()).unwrap();
+    dialled.close(9);
+    assert_eq!(accepted.receive().await, Ok((Channel::Control, vec![1].into())));
+    assert_eq!(accepted.receive().await, Err(LinkError::Closed(9)));
+}
+
+#[tokio::test]
+async fn udp_is_preferred_and_a_failure_names_both_routes() {
+    let (client, node) = (falling_back(1), link(2));
+    // Another test may have this port for TCP, which only leaves less to prefer.
+    drop(node.listen_on_tcp(None));
+    assert_eq!(route(&client.dial(&node.address()).await.unwrap()), Route::Udp);
+
+    let closed = Address("127.0.0.1:1".to_owned());
+    assert!(client.dial(&closed).await.is_err());
+    let why = client.why_unreachable(&closed).unwrap();
+    assert!(why.starts_with("no answer within 5 s; over TCP: Connection refused"), "{why}");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn idle_streams_evict_each_other_but_never_a_registered_peer() {
+    let (client, node) = (falling_back(1), link(2));
+    let address =
+        only_tcp(&node, TcpLimits { connections: 8, unregistered: 2, unregistered_per_origin: 1 }).await;
+    let dialled = client.dial(&address).await.unwrap();
+    let registered = node.accept().await.unwrap();
+    registered.reserve();
+
+    let mut oldest = idle_stream(2, &address).await;
+    assert!(is_closed(&mut idle_stream(2, &address).await).await, "the origin has no room");
+    let mut second = idle_stream(3, &address).await;
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    let mut third = idle_stream(4, &address).await;
+    assert!(is_closed(&mut oldest).await);
+    assert!(!is_closed(&mut second).await && !is_closed(&mut third).await);
+
+    third.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
+    assert!(is_closed(&mut third).await);
+    dialled.send(Channel::Control, vec![1].into()).unwrap();
+    assert!(registered.receive().await.is_ok());
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_wildcard_port_leaves_loopback_to_the_metrics() {
+    let metrics = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let port = metrics.local_addr().unwrap().port();
+    let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
+    assert!(listener::bind_tcp(wildcard, None).is_err(), "another program's port is never shared");
+
+    let public = listener::bind_tcp(wildcard, Some(&metrics)).unwrap().unwrap();
+    for (host, listener) in [("127.0.0.1", &metrics), ("127.0.0.2", &public)] {
+        let stream = TcpStream::connect((host, port)).await.unwrap();
+        assert_eq!(listener.accept().await.unwrap().1, stream.local_addr().unwrap());
+    }
+    assert!(listener::bind_tcp(metrics.local_addr().unwrap(), Some(&metrics)).unwrap().is_none());
+}
+
+#[tokio::test]
+async fn an_http_proxy_gets_the_name_and_its_failure_shows_no_password() {
+    let node = link(2);
+    let target = only_tcp(&node, TcpLimits::new(1_024)).await;
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let proxy = format!("http://me:secret@{}", port.local_addr().unwrap()).parse().unwrap();
+    let client = QuicLink::through_proxy(&identity(1), proxy, Limits { vector_bytes: 1024 });
+    assert!(client.local_address().is_err());
+
+    drop(tokio::spawn(async move {
+        let (mut stream, _) = port.accept().await.unwrap();
+        drop(port);
+        let mut request = Vec::new();
+        while !request.ends_with(b"\r\n\r\n") {
+            request.push(stream.read_u8().await.unwrap());
+        }
+        let request = String::from_utf8(request).unwrap();
+        assert!(
+            request.starts_with("CONNECT node.invalid:7 ") && request.contains("Basic bWU6c2VjcmV0"),
+            "{request}"
+        );
+        stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
+        drop(
+            tokio::io::copy_bidirectional(&mut stream, &mut TcpStream::connect(target.0).await.unwrap())
+                .await,
+        );
+    }));
+    let connection = client.dial(&Address("node.invalid:7".to_owned())).await.unwrap();
+    assert_eq!((connection.peer(), route(&connection)), (peer(2), Route::Proxy));
+
+    // The node answers directly, but the proxy is gone.
+    assert!(client.dial(&node.address()).await.is_err());
+    let why = client.why_unreachable(&node.address()).unwrap();
+    assert!(why.contains("Connection refused") && !why.contains("secret"), "{why}");
+}
