@@ -306,6 +306,7 @@ fn network(body: &mut Body<'_, '_, '_>) -> Option<Network> {
     let reorder = body.take("reorder", Some(NONE));
     let bandwidth = body.take("bandwidth_kib", Some("0"));
     let compact_records = body.take("compact_records", Some("false"));
+    let ordered = body.take("ordered", Some("false"));
     Some(Network {
         latency: latency?,
         loss: loss?,
@@ -313,6 +314,7 @@ fn network(body: &mut Body<'_, '_, '_>) -> Option<Network> {
         reorder: reorder?,
         bandwidth_kib: bandwidth?,
         compact_records: compact_records?,
+        ordered: ordered?,
     })
 }
 

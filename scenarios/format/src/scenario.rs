@@ -281,6 +281,8 @@ pub struct Network {
     pub bandwidth_kib: Draw<Int<0, BANDWIDTH_KIB_MAX>>,
     /// Whether clients and readers ask for compact records and abridged messages, as they do on real links.
     pub compact_records: bool,
+    /// Whether the links of clients and readers deliver everything in one order, as they do over TCP.
+    pub ordered: bool,
 }
 
 /// Background traffic of clients.

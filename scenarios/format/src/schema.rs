@@ -99,6 +99,7 @@ fn schema() -> Json {
                 ("reorder", Shape::Share.schema(), false),
                 ("bandwidth_kib", Draw::<Int<0, BANDWIDTH_KIB_MAX>>::shape().schema(), false),
                 ("compact_records", bool::shape().schema(), false),
+                ("ordered", bool::shape().schema(), false),
             ]),
             "tuning": object(&Vec::from_iter(tuning::all().map(|(name, min, max)| (name, integer(min, max), false)))),
             "generated": object(&[

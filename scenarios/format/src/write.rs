@@ -159,6 +159,10 @@ fn written(scenario: &Scenario) -> String {
     page.key("reorder", scenario.network.reorder.write());
     page.key("bandwidth_kib", scenario.network.bandwidth_kib.write());
     page.key("compact_records", scenario.network.compact_records.write());
+    // Otherwise the digests of earlier scenarios would change.
+    if scenario.network.ordered {
+        page.key("ordered", scenario.network.ordered.write());
+    }
 
     if let Some(tuning) = &scenario.tuning {
         page.table("[tuning]");

@@ -116,6 +116,8 @@ pub(crate) struct Machines {
     /// Set for a silent run and the run that it follows.
     pub(crate) answers: Option<Answers>,
     pub(crate) compact_records: bool,
+    /// Whether the links of clients and readers behave as over TCP.
+    pub(crate) orders_clients: bool,
     pub(crate) is_hardened: bool,
     /// The secret of every identity that has run.
     pub(crate) secrets: BTreeMap<PeerId, String>,
@@ -217,6 +219,7 @@ impl Machines {
             release: None,
             answers: None,
             compact_records: scenario.network.compact_records,
+            orders_clients: scenario.network.ordered,
             is_hardened: scenario.hardened,
             secrets: BTreeMap::new(),
             statuses: BTreeMap::new(),

@@ -117,6 +117,9 @@ impl Machines {
         self.simulation
             .network()
             .limit(self.index(node), allowance.with_overhead(self.sizes.message_overhead));
+        if self.orders_clients && self.cast.get(node).role == Role::Client {
+            self.simulation.network().order(self.index(node));
+        }
         let tap = self.tap(node, leaking.clone());
         let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);

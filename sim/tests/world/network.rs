@@ -109,6 +109,32 @@ fn both_ends_know_each_other_and_a_secret_of_the_connection() {
 }
 
 #[test]
+fn an_ordered_link_delivers_all_channels_in_one_order_through_loss_and_a_cut() {
+    run(1, async |simulation| {
+        simulation.network().set_default_model(Model { duplicate_permille: 200, ..lossy(200) });
+        simulation.network().order(A);
+        let (connection, seen, _hosts) = connect(&simulation).await;
+
+        let channels = [Channel::Control, Channel::Protocol, Channel::Datagram];
+        let sent = Vec::from_iter(channels.into_iter().cycle().zip((0..300).map(message)));
+        for (number, (channel, message)) in sent.iter().enumerate() {
+            match number {
+                100 => simulation.network().cut(A, B, Ways::Both),
+                200 => simulation.network().mend(A, B),
+                _ => {}
+            }
+            connection.send(*channel, message.clone()).unwrap();
+            sleep(20).await;
+        }
+
+        sleep(60_000).await;
+        let received =
+            Vec::from_iter(seen.lock().unwrap().iter().map(|(_, received)| received.clone().unwrap()));
+        assert_eq!(received, sent);
+    });
+}
+
+#[test]
 fn loss_only_delays_and_each_channel_keeps_its_order() {
     for seed in 0..5 {
         run(seed, async |simulation| {

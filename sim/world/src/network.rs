@@ -114,6 +114,12 @@ impl Network {
         self.lock().allowances.insert(node, allowance);
     }
 
+    /// Makes a node's connections behave as over TCP: all channels arrive in one order, and a loss delays everything
+    /// behind it, also datagrams. Call it before the node connects.
+    pub fn order(&self, node: NodeIndex) {
+        self.lock().ordered.insert(node);
+    }
+
     /// Leaves an address without a machine, so that dials to it time out.
     pub(crate) fn unbind(&self, address: &Address) {
         self.act(|state, _| state.unbind(address));

@@ -163,6 +163,7 @@ impl<'a> Machines<'a> {
             left_out: uncontrolled
                 .map(|fault| format!("the fault {} ({})", fault.id, fault.act.verb()))
                 .chain(scenario.tuning.as_ref().map(|_| "the tuning of nodes".to_owned()))
+                .chain(scenario.network.ordered.then(|| "the ordered links of clients".to_owned()))
                 .collect(),
             has_run_new_release: false,
             starts: 0,

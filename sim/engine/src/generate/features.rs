@@ -1,6 +1,6 @@
 //! Features that each seed turns on or off independently, so that every pair of them is tested together: attestation,
 //! attested clients, pins, new releases, Byzantine nodes, relays, a standby aggregator, the hardened configuration,
-//! compact records, messages that expire or are withdrawn, a reader and archives.
+//! compact records, ordered links, messages that expire or are withdrawn, a reader and archives.
 
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::env::Setting;
@@ -144,9 +144,10 @@ fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
 }
 
 fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
-    let [compact_records, deadlines, withdrawals, suspensions] =
-        [500, 400, 300, 500].map(|share| random.permille(share));
+    let [compact_records, deadlines, withdrawals, suspensions, ordered] =
+        [500, 400, 300, 500, 400].map(|share| random.permille(share));
     scenario.network.compact_records |= compact_records;
+    scenario.network.ordered |= ordered;
     let span = |millis| Span::from_millis(millis).expect("it is a valid duration");
     let wait = || Spread(Drawn::Range { min: span(1), max: span(DEADLINE_MAX_MS) });
     for workload in &mut scenario.workloads {
@@ -290,6 +291,7 @@ mod tests {
             "relays = ",
             "aggregator-1,aggregator-3",
             "compact_records = true",
+            "ordered = true",
             "deadline = { min",
             "withdraw_after = ",
             "expires_at_suspension = true",

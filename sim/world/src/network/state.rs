@@ -92,6 +92,8 @@ pub(super) struct State {
     pub(super) names: BTreeMap<NodeIndex, String>,
     /// The limits that each node applies to its peers.
     pub(super) allowances: BTreeMap<NodeIndex, Allowance>,
+    /// The nodes whose connections deliver all channels in one order.
+    pub(super) ordered: BTreeSet<NodeIndex>,
     recorder: Recorder,
     chance: Chance,
     links: BTreeMap<(NodeIndex, NodeIndex), LinkState>,
@@ -179,7 +181,7 @@ enum Life {
 struct Stream {
     /// When the last message sent will arrive.
     last: Time,
-    under_way: VecDeque<Bytes>,
+    under_way: VecDeque<(Channel, Bytes)>,
     /// How many of these messages, from the front, would have arrived if the path were not cut.
     due: usize,
     /// A cut stopped a message; later ones wait behind it.
@@ -269,6 +271,7 @@ impl State {
             connections: BTreeMap::new(),
             queue: BinaryHeap::new(),
             bandwidth: Queues::default(),
+            ordered: BTreeSet::new(),
             delays: Vec::new(),
             limited: BTreeMap::new(),
             numbers: 0,
@@ -520,10 +523,9 @@ impl State {
 
     /// The bytes of protocol messages that an end has sent, and that have not arrived.
     pub(super) fn backlog(&self, id: u64, side: Side) -> usize {
-        let stream = self.connections.get(&id).zip(stream(Channel::Protocol));
-        stream.map_or(0, |(connection, index)| {
-            connection.end(side).streams[index].under_way.iter().map(Bytes::len).sum()
-        })
+        let Some(connection) = self.connections.get(&id) else { return 0 };
+        let under_way = connection.end(side).streams.iter().flat_map(|stream| &stream.under_way);
+        under_way.filter(|(channel, _)| *channel == Channel::Protocol).map(|(_, message)| message.len()).sum()
     }
 
     pub(super) fn send(
@@ -559,21 +561,24 @@ impl State {
         let kind = self.kinds.count(channel, &message);
         self.message(Kind::Sent, from, to, id, channel, &message);
         let bytes = self.visible(channel, &message).len();
-        match stream {
-            Some(channel) => {
-                let (transfer, delay) = (self.transfer(from, to, bytes), self.reliable_delay(from, to, kind));
-                let connection = self.connections.get_mut(&id).expect("found above");
-                let allowance = self.allowances.get(&to).filter(|_| !connection.end(side.other()).trusts);
-                let stream = &mut connection.end_mut(side).streams[channel];
-                let wait =
-                    allowance.and_then(|it| stream.throttle.charge(now(), *it, RELIABLE[channel], bytes));
-                effects.is_throttled |= wait.is_some();
-                stream.under_way.push_back(message);
-                let arrival = Action::Message { connection: id, dialler: side == Side::Dialler, channel };
-                self.schedule_arrival(transfer, delay + wait.unwrap_or_default(), arrival, effects);
-            }
-            None => self.send_datagram(id, side, from, to, message, effects),
-        }
+        let is_ordered = self.ordered.contains(&from) || self.ordered.contains(&to);
+        let Some(queue) = (if is_ordered { Some(0) } else { stream }) else {
+            self.send_datagram(id, side, from, to, message, effects);
+            return Ok(());
+        };
+
+        let (transfer, delay) = (self.transfer(from, to, bytes), self.reliable_delay(from, to, kind));
+        let connection = self.connections.get_mut(&id).expect("found above");
+        let allowance = self.allowances.get(&to).filter(|_| !connection.end(side.other()).trusts);
+        let streams = &mut connection.end_mut(side).streams;
+        let wait = allowance
+            .zip(stream)
+            .and_then(|(allowance, own)| streams[own].throttle.charge(now(), *allowance, channel, bytes));
+        effects.is_throttled |= wait.is_some();
+
+        streams[queue].under_way.push_back((channel, message));
+        let arrival = Action::Message { connection: id, dialler: side == Side::Dialler, channel: queue };
+        self.schedule_arrival(transfer, delay + wait.unwrap_or_default(), arrival, effects);
         Ok(())
     }
 
@@ -732,8 +737,8 @@ impl State {
                 return;
             }
             stream.due -= 1;
-            let message = stream.under_way.pop_front().expect("a due message is under way");
-            self.deliver(id, side, RELIABLE[channel], message, effects);
+            let (sent_on, message) = stream.under_way.pop_front().expect("a due message is under way");
+            self.deliver(id, side, sent_on, message, effects);
         }
     }
 

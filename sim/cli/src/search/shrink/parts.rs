@@ -98,6 +98,7 @@ pub(super) fn without(scenario: &Scenario, part: &Part) -> Option<Scenario> {
             let network = &mut smaller.network;
             (network.loss, network.duplicate, network.reorder) = (Share::NONE, Share::NONE, Share::NONE);
             network.bandwidth_kib = Draw(Drawn::Fixed(Int::new(0)?));
+            network.ordered = false;
         }
         Part::Tuning => smaller.tuning = Some(Tuning::default()),
         Part::Code => {
