@@ -1,0 +1,1 @@
+"""Members on real network paths. `.ci/networks` runs this in namespaces of its own."""

@@ -1,0 +1,111 @@
+"""An instance from `zipnet init` with its generated settings, and its members."""
+
+import itertools
+import json
+import os
+import shutil
+import subprocess
+import time
+import urllib.request
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from .site import NODES_NAME, Site
+
+# These clients run beside the nodes, so that rounds go on without any member.
+DAEMONS = 2
+
+_ports = itertools.count(4100)
+_opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+
+def until(what: str, is_done: Callable[[], object], seconds: float = 90) -> None:
+    deadline = time.monotonic() + seconds
+    while not is_done():
+        assert time.monotonic() < deadline, f"waited in vain until {what}; see out/networks"
+        time.sleep(0.1)
+
+
+def start(log: Path, command: str, **variables: str) -> "subprocess.Popen[bytes]":
+    environment = {"PATH": os.environ["PATH"], "HOME": str(log.resolve().with_suffix(".home")), **variables}
+    with log.open("ab") as errors, log.with_suffix(".out").open("ab") as output:
+        return subprocess.Popen(
+            command, shell=True, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=errors
+        )
+
+
+def get(url: str) -> str:
+    with _opener.open(url, timeout=20) as response:
+        return str(response.read().decode())
+
+
+class Instance:
+    def __init__(self, name: str, members: int, flags: str = "", fold_deadline: str = "") -> None:
+        self.folder = Path(name)
+        self.descriptor = self.folder / "descriptor.json"
+        ports = [next(_ports) for _ in range(4)]
+        self.aggregator_port = ports[3]
+        *servers, aggregator = [f"{NODES_NAME}:{port}" for port in ports]
+        subprocess.run(
+            f"zipnet init {name} --instance {name}.test --servers {','.join(servers)} --aggregators {aggregator} "
+            f"--clients {DAEMONS + members} --min-participants {DAEMONS} {flags}",
+            shell=True,
+            check=True,
+            capture_output=True,
+        )
+
+        for node in ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"]:
+            role = node.split("-")[0]
+            variables = {"ZIPNET_FOLD_DEADLINE": fold_deadline} if role == "aggregator" else {}
+            command = f"cd {self.folder / node} && exec zipnet-{role} --config node.env"
+            start(self.folder / f"{node}.log", command, **variables)
+        start(self.folder / "reader.log", f"exec zipnet tail --descriptor {self.descriptor} --format json")
+        until("a round has finished", self.participants)
+
+    def participants(self) -> list[int]:
+        """How many clients took part in each confirmed round so far."""
+        lines = (self.folder / "reader.out").read_text().split("\n")[:-1]
+        return [record["participants"] for record in map(json.loads, lines) if record.get("confirmed")]
+
+
+class Member:
+    """`zipnet join` at a site, and the requests that its page makes."""
+
+    def __init__(self, instance: Instance, number: int, site: Site, **variables: str) -> None:
+        self.instance = instance
+        self.site = site
+        self.folder = instance.folder / f"member-{number}"
+        self.log = self.folder.with_suffix(".log")
+        self.folder.mkdir(mode=0o700)
+        shutil.copy(instance.folder / f"client-{DAEMONS + number}" / "secret", self.folder)
+        self.start(**variables)
+
+    def start(self, **variables: str) -> None:
+        command = f"exec {self.site.prefix} zipnet join {self.instance.descriptor} --state-dir {self.folder}"
+        self.process = start(self.log, command, **variables)
+        until("join serves its page", (self.folder / "page-address").exists)
+
+    def stop(self) -> None:
+        self.process.terminate()
+        self.process.wait()
+
+    def page(self) -> Any:
+        return json.loads(self._request("state/0"))
+
+    def send(self, text: str) -> None:
+        self._request("own", "--data-binary", text)
+
+    def await_route(self, words: str) -> None:
+        until(f"{self.folder} is connected {words}", lambda: words in self.page()["route"])
+
+    def await_round(self) -> None:
+        until(f"{self.folder} takes part", lambda: self.page()["phase"] == "taking-part")
+
+    def await_message(self, text: str) -> None:
+        until(f"{self.folder} lists {text!r}", lambda: any(it["text"] == text for it in self.page()["entries"]))
+
+    def _request(self, path: str, *options: str) -> bytes:
+        page, token = (self.folder / "page-address").read_text().strip().split("#")
+        curl = ["curl", "--silent", "--fail", "--noproxy", "*", "--header", f"Authorization: Bearer {token}"]
+        return subprocess.check_output([*self.site.prefix.split(), *curl, *options, f"{page}api/{path}"])

@@ -1,0 +1,71 @@
+"""The figures of members over TCP. Each measurement returns its result in words."""
+
+import time
+from collections.abc import Callable
+from functools import partial
+
+from .instance import DAEMONS, Instance, Member, until
+from .site import Site
+
+SECONDS = 300
+GROUP = "--layout coded --metered 60 --send-delay 1"
+
+
+def traffic(name: str, flags: str) -> str:
+    instance = Instance(name, 2, flags)
+    udp, tcp = Site(), Site(blocks_udp=True)
+    started = time.monotonic()
+    blocked = Member(instance, 1, tcp)
+    blocked.await_route("over TCP")
+    linked = time.monotonic() - started
+
+    for member in [blocked, Member(instance, 2, udp)]:
+        member.await_round()
+    time.sleep(30)
+    before = [sum(site.bytes) for site in (udp, tcp)]
+    time.sleep(SECONDS - 30)
+    over_udp, over_tcp = (sum(site.bytes) - bytes_before for site, bytes_before in zip((udp, tcp), before, strict=True))
+    return f"{name}: a link over TCP after {linked:.1f} s, and {over_tcp / over_udp:.3f} times the bytes over UDP"
+
+
+def slow_path(name: str, round_trip: float, members: int, flags: str = "", fold_deadline: str = "") -> str:
+    instance = Instance(name, members, flags, fold_deadline)
+    site = Site(blocks_udp=True, round_trip=round_trip, loss=0.01)
+    everybody = [Member(instance, number + 1, site) for number in range(members)]
+    for member in everybody:
+        member.await_route("over TCP")
+    time.sleep(30)
+
+    first = len(instance.participants())
+    ends = time.monotonic() + SECONDS - 30
+    landed = answer_at_once(everybody) if flags == GROUP else ""
+    time.sleep(max(0, ends - time.monotonic()))
+
+    rounds = instance.participants()[first:]
+    present, possible = sum(rounds) - DAEMONS * len(rounds), members * len(rounds)
+    slow = sum("too slow for the group" in member.page()["advice"] for member in everybody)
+    return (
+        f"{name}: at {round_trip} s, members were in {present} of {possible} rounds ({present / possible:.1%}), and "
+        f"{slow} of {members} pages say that the link is too slow{landed}"
+    )
+
+
+def answer_at_once(members: list[Member]) -> str:
+    texts = {f"answer {number:02} ".ljust(200, "x") for number in range(len(members))}
+    started = time.monotonic()
+    for member, text in zip(members, texts, strict=True):
+        member.send(text)
+    until("all answers land", lambda: texts <= {it["text"] for it in members[0].page()["entries"]}, SECONDS)
+    return f"; {len(texts)} answers at once all landed within {time.monotonic() - started:.0f} s"
+
+
+ALL: list[Callable[[], str]] = [
+    partial(traffic, "default-vector", ""),
+    partial(traffic, "group-vector", GROUP),
+    partial(slow_path, "default-near", 0.6, 4),
+    partial(slow_path, "default-far", 1.5, 4),
+    partial(slow_path, "default-far-patient", 1.5, 4, fold_deadline="6s"),
+    partial(slow_path, "group-far-patient", 1.5, 12, GROUP, fold_deadline="6s"),
+    partial(slow_path, "default-far-4", 1.5, 4, fold_deadline="4s"),
+    partial(slow_path, "group-far-4", 1.5, 12, GROUP, fold_deadline="4s"),
+]
