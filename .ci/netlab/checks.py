@@ -68,7 +68,7 @@ def through_proxy(scheme: str, port: int, command: str) -> str:
     proxy.kill()
     member.stop()
     member.start()
-    until("the member names the proxy as the cause", lambda: f"{NODES}:{port} failed" in member.log.read_text())
+    until("the member names the proxy as the cause", lambda: f"{NODES}:{port} does not answer" in member.log.read_text())
     time.sleep(5)
     start(log, f"exec {command}")
     member.await_round()

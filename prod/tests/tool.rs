@@ -12,6 +12,7 @@ mod home;
 mod memberships;
 mod mock_node;
 mod pasted;
+mod proxy;
 mod publishing;
 
 use std::collections::BTreeMap;

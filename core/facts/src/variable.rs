@@ -244,7 +244,7 @@ variables! {
         "Nodes to contact first, each given as the peer= value that it prints at startup",
         [Generated, Own, DroppingOnServer, NextStart, Membership];
     LISTEN = "ZIPNET_LISTEN", ALL, Holds::Address, Unset::Value("[::]:0"),
-        "UDP address to listen on, by default on IPv4 and IPv6. With port 0, the system picks a port and \
+        "Address to listen on for UDP and TCP, by default on IPv4 and IPv6. With port 0, the system picks a port and \
          the node reuses it after a restart",
         [Generated, Own, Never, Restart, Node];
     ADVERTISE = "ZIPNET_ADVERTISE", ALL, Holds::Address, Unset::Words("derived"),

@@ -169,7 +169,7 @@ pub struct Status {
     pub finalized_age_s: Option<u64>,
     /// What an aggregator's history holds, if it keeps one and can read it.
     pub history: Option<HistoryStatus>,
-    /// What carries a client's link with its aggregator, or else with another node: `udp`, `tcp` or `proxy`.
+    /// What carries a client's link with its aggregator or relay, or a reader's with a node: `udp`, `tcp` or `proxy`.
     pub route: Option<Name>,
     /// The round trip of that link, in milliseconds.
     pub round_trip_ms: Option<u64>,

@@ -45,17 +45,17 @@ fn flag(variable: &Variable) -> String {
 pub fn argument(variable: &Variable) -> Arg {
     let argument = Arg::new(variable.name).long(flag(variable));
     if variable.name == zipnet_facts::variable::PROXY {
-        argument.value_name("URL").value_parser(WithoutPassword)
+        argument.value_name("URL").value_parser(ProxyFlag)
     } else {
         argument.value_name(variable.holds.placeholder())
     }
 }
 
-/// Refuses a proxy's URL that has credentials, with an error that does not repeat them.
+/// Refuses a proxy's URL that is empty or has credentials, with an error that does not repeat it.
 #[derive(Clone)]
-struct WithoutPassword;
+struct ProxyFlag;
 
-impl clap::builder::TypedValueParser for WithoutPassword {
+impl clap::builder::TypedValueParser for ProxyFlag {
     type Value = String;
 
     fn parse_ref(
@@ -65,10 +65,16 @@ impl clap::builder::TypedValueParser for WithoutPassword {
         value: &std::ffi::OsStr,
     ) -> Result<String, clap::Error> {
         let url = value.to_string_lossy();
+        let refuse = |text| Err(clap::Error::raw(ErrorKind::ValueValidation, text));
         if url.contains('@') {
-            let text = "--proxy cannot have a user or password, because other users of this\n\
-                        machine can see flags: set the variable ZIPNET_PROXY instead\n";
-            return Err(clap::Error::raw(ErrorKind::ValueValidation, text));
+            return refuse(
+                "--proxy cannot have a user or password, because other users of this\n\
+                 machine can see flags: set the variable ZIPNET_PROXY instead\n",
+            );
+        }
+        // An empty setting counts as unset, so a shell's unset variable would mean a direct connection.
+        if url.is_empty() {
+            return refuse("--proxy is empty: pass a URL like socks5://127.0.0.1:9050\n");
         }
         Ok(url.into_owned())
     }

@@ -112,7 +112,7 @@ impl Status {
         warnings(&self.0.notes)
     }
 
-    /// What carries its link with the aggregator, or else with another node: `udp`, `tcp` or `proxy`.
+    /// What carries its link with the aggregator or a relay, or a reader's with a node: `udp`, `tcp` or `proxy`.
     #[must_use]
     pub fn route(&self) -> Option<&str> {
         self.0.route.as_deref()

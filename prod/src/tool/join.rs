@@ -264,7 +264,9 @@ fn request(
     proxy: &proxy::Choice,
 ) -> Outcome {
     let folder = MemberFolder::lock(path)?;
-    proxy.settle(path, folder.is_none())?;
+    if let Some(url) = proxy.settle(path, folder.is_none())? {
+        proxy::announce(&url);
+    }
     let (_, peer) = folder.as_ref().map_or_else(|| folder::read_identity(path), MemberFolder::identity)?;
     locations.remember(path);
     let text = member_request(instance, peer);

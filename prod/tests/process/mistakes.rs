@@ -82,6 +82,20 @@ fn a_lost_majority_is_named_on_every_server() {
 }
 
 #[test]
+fn a_node_whose_tcp_port_is_taken_warns_and_runs() {
+    let mut server = Instance::new(0, |_| {}).servers.remove(0);
+    let address = reserved_address();
+    let _taken = TcpListener::bind(address).unwrap();
+    server.set("ZIPNET_LISTEN", address.to_string());
+    check(&server, "RUST_LOG", "info").assert_code(0).assert_stderr("members without UDP");
+    assert!(!check(&server, "ZIPNET_TCP", "false").stderr.contains("members without UDP"));
+
+    server.start();
+    server.process().wait_text("members without UDP cannot reach this node");
+    server.process().wait_event("leader");
+}
+
+#[test]
 fn check_predicts_the_start_beside_a_running_node_and_changes_nothing() {
     let mut server = Instance::new(0, |_| {}).servers.remove(0);
     let (udp, tcp) = (UdpSocket::bind("127.0.0.1:0").unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());

@@ -61,9 +61,9 @@ fn parse(url: &str) -> Result<Proxy, &'static str> {
         Some(port) => port.parse().ok().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port))),
         None => host.parse().ok(),
     };
-    let address = address
-        .filter(|address| address.port() != 0)
-        .ok_or("the proxy's IP address and port, because looking up a name would bypass the proxy")?;
+    let address = address.filter(|address| address.port() != 0).ok_or(
+        "an IP address with a port, such as 127.0.0.1:9050. Looking up a name would bypass the proxy",
+    )?;
 
     let credentials = user.map(|user| {
         let (name, password) = user.split_once(':').unwrap_or((user, ""));

@@ -72,11 +72,11 @@ impl fmt::Display for Route {
 impl Path {
     /// The whole seconds of `ZIPNET_FOLD_DEADLINE` that a client on this path needs, if the default is too short.
     ///
-    /// A header and its envelope take one round trip, and a lost packet takes about one and a half more.
+    /// A header and its envelope take one round trip, TCP's slow start a second one, and a lost packet two more.
     #[must_use]
     pub fn fold_deadline_needed(&self) -> Option<u128> {
         const DEFAULT_SECONDS: u128 = 2;
-        let seconds = (self.round_trip.as_millis() * 5 / 2).div_ceil(1_000);
+        let seconds = (self.round_trip.as_millis() * 4).div_ceil(1_000);
         (seconds > DEFAULT_SECONDS).then_some(seconds)
     }
 }
@@ -127,6 +127,6 @@ mod tests {
         let needed = |millis| {
             Path { route: Route::Proxy, round_trip: Duration::from_millis(millis) }.fold_deadline_needed()
         };
-        assert_eq!([600, 800, 1_000, 1_500].map(needed), [None, None, Some(3), Some(4)]);
+        assert_eq!([500, 600, 1_000, 1_500].map(needed), [None, Some(3), Some(4), Some(6)]);
     }
 }

@@ -8,6 +8,7 @@ use zipnet_core::types::time::Time;
 
 use super::Endpoint;
 use super::evidence::NOTHING_SHOWN;
+use crate::config::Part;
 use crate::connection::attestation::Shows;
 use crate::connection::frame::Refusal;
 use crate::connection::route::Path;
@@ -66,8 +67,10 @@ impl<H: Host> Endpoint<H> {
         if self.own.role != Role::Client {
             return None;
         }
-        let relays = self.links.peers(Role::Aggregator);
-        let mut peers = aggregator.into_iter().chain(relays).chain(self.links.peers(Role::Server));
+        let relays = self.uplinks.iter().map(|uplink| uplink.peer);
+        let is_reader = matches!(self.config.part, Part::Reader(_));
+        let servers = self.links.peers(Role::Server).filter(|_| is_reader);
+        let mut peers = aggregator.into_iter().chain(relays).chain(servers);
         peers.find_map(|peer| self.links.link(&peer))?.connection.path()
     }
 

@@ -42,7 +42,7 @@ pub struct CommonView {
     pub unlisted_by: BTreeSet<PeerId>,
     /// The peers whose operators have applied another description.
     pub offers: OfferView,
-    /// The path of a client's link with its aggregator, or else with another node.
+    /// The path of a client's link with its aggregator or relay. A reader's may be with a server.
     pub path: Option<Path>,
     /// Warnings that are already worded.
     pub warnings: Vec<String>,

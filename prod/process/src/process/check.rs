@@ -132,6 +132,7 @@ async fn ports(
         }
     }
     if config.proxy.is_some() {
+        // It opens no port.
         return Ok(Address("0.0.0.0:0".to_owned()));
     }
 
@@ -140,6 +141,13 @@ async fn ports(
         && !will_be_free(&error, wanted, |node| node.udp_port)
     {
         return Err(GroundError::Listen(addresses::not_bound(wanted, &error)).into());
+    }
+    if super::ports::listens_on_tcp(config)
+        && running.is_none()
+        && let Err(reason) = std::net::TcpListener::bind(wanted)
+        && reason.kind() == ErrorKind::AddrInUse
+    {
+        warn(super::ports::no_tcp(wanted, &reason));
     }
     let saved = std::fs::read_to_string(folder.join(PORT)).ok().and_then(|port| port.trim().parse().ok());
     if let (0, Some(port)) = (wanted.port(), saved) {

@@ -1,5 +1,8 @@
 //! A node's TCP ports: that of its metrics, and that of clients without UDP. Both may have the same number.
 
+use std::io;
+use std::net::SocketAddr;
+
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::TCP;
 use zipnet_node::config::Config;
@@ -33,13 +36,10 @@ pub(super) async fn open(
     let is_shared = listening.metrics_port == listening.udp_port;
 
     let mut links = None;
-    if let Some(address) = udp.filter(|_| config.uses_tcp && config.role() != Role::Client) {
+    if let Some(address) = udp.filter(|_| listens_on_tcp(config)) {
         match link.listen_on_tcp(metrics.as_ref().filter(|_| is_shared)) {
             Ok(acceptor) => links = Some(acceptor),
-            Err(reason) => warn(format!(
-                "failed to listen on {address} (TCP): {reason}; members without UDP cannot reach this node. Free that \
-                 port and restart, or set {TCP}=false"
-            )),
+            Err(reason) => warn(no_tcp(address, &reason)),
         }
     }
 
@@ -52,4 +52,16 @@ pub(super) async fn open(
         (None, _) => {}
     }
     Ok(listening)
+}
+
+pub(super) fn listens_on_tcp(config: &Config) -> bool {
+    config.uses_tcp && config.role() != Role::Client
+}
+
+/// The warning about a TCP port that cannot be bound.
+pub(super) fn no_tcp(address: SocketAddr, reason: &io::Error) -> String {
+    format!(
+        "failed to listen on {address} (TCP): {reason}; members without UDP cannot reach this node. Free that port \
+         before the next start, or set {TCP}=false"
+    )
 }

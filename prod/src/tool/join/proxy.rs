@@ -8,7 +8,7 @@ use std::path::Path;
 use clap::{Arg, ArgMatches};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
-use zipnet_link::config::Proxy;
+use zipnet_link::config::{ConfigError, Proxy};
 
 use super::{DISCARDS, say};
 use crate::error::{CliError, Context as _, bail};
@@ -45,7 +45,7 @@ impl Choice {
             Some(NONE) => Ok(Self::Direct),
             Some(url) => match url.parse::<Proxy>() {
                 Ok(_) => Ok(Self::Url(url.to_owned())),
-                Err(mistake) => Err(CliError::config([mistake.to_string()])),
+                Err(mistake) => Err(CliError::config([about_proxy(&mistake)])),
             },
         }
     }
@@ -97,6 +97,14 @@ fn stored(folder: &Path) -> Result<Option<String>, CliError> {
     let url = zipnet_input::text(&path, zipnet_input::FILE_BYTES_MAX)
         .path_context("failed to read", &path)
         .advice(&advice)?;
-    url.parse::<Proxy>().path_context("failed to use", &path).advice(&advice)?;
+    url.parse::<Proxy>()
+        .map_err(|mistake| about_proxy(&mistake))
+        .path_context("failed to use", &path)
+        .advice(&advice)?;
     Ok(Some(url.trim().to_owned()))
+}
+
+/// The URL may also have come from the flag or the file.
+fn about_proxy(mistake: &ConfigError) -> String {
+    mistake.to_string().replace(PROXY, "the proxy")
 }

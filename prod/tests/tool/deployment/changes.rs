@@ -147,7 +147,7 @@ fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() 
         ("remove ./ server-9", "it has server-1, server-2, server-3, aggregator-1"),
         ("remove ./ server-3 --key ./offline/operator-1.key", "pass that operator's --key"),
         ("add ./ server A.example:1", "another node has this address"),
-        ("add ./ server", "pass the new server's UDP address"),
+        ("add ./ server", "pass the new server's address"),
         ("add ./ server d.example", "expected a host and port"),
         ("add ./ server d.example:1 --key ./server-1/secret", "is not the key of an operator"),
         ("add ./ archive x.example", "http:// or https://"),

@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -152,11 +152,16 @@ pub(super) fn tcp_limits() -> io::Result<TcpLimits> {
 /// `None` if `own` already gets every connection to `address`.
 pub(super) fn bind_tcp(address: SocketAddr, own: Option<&TcpListener>) -> io::Result<Option<TcpListener>> {
     let own_ip = own.map(TcpListener::local_addr).transpose()?.map(|own| own.ip());
-    if own_ip.is_some_and(|ip| ip == address.ip() || ip.is_unspecified()) {
+    let own_has_ipv4 = own_ip.is_some_and(|ip| ip.is_unspecified());
+    let own_has_ipv6 = own_ip == Some(Ipv6Addr::UNSPECIFIED.into());
+    if own_ip == Some(address.ip()) || if address.is_ipv4() { own_has_ipv4 } else { own_has_ipv6 } {
         return Ok(None);
     }
 
     let socket = socket_for(address, Type::STREAM)?;
+    if own_has_ipv4 {
+        socket.set_only_v6(true)?;
+    }
     socket.set_reuse_address(true)?;
     let listen = |socket: &Socket| socket.bind(&address.into()).and_then(|()| socket.listen(TCP_BACKLOG));
     match own.filter(|_| address.ip().is_unspecified()).map(SockRef::from) {

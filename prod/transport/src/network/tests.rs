@@ -189,6 +189,14 @@ async fn a_wildcard_port_leaves_loopback_to_the_metrics() {
         assert_eq!(listener.accept().await.unwrap().1, stream.local_addr().unwrap());
     }
     assert!(listener::bind_tcp(metrics.local_addr().unwrap(), Some(&metrics)).unwrap().is_none());
+
+    if UdpSocket::bind("[::1]:0").is_ok() {
+        let metrics = TcpListener::bind("0.0.0.0:0").await.unwrap();
+        let port = metrics.local_addr().unwrap().port();
+        let _ipv6 =
+            listener::bind_tcp((Ipv6Addr::UNSPECIFIED, port).into(), Some(&metrics)).unwrap().unwrap();
+        TcpStream::connect(("::1", port)).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ pub(crate) fn command() -> Command {
          files, and print the remaining steps",
     )
     .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
-    .arg(address_argument("Its UDP address as HOST:PORT, or an archive's URL. A client has none"))
+    .arg(address_argument("Its address as HOST:PORT, or an archive's URL. A client has none"))
     .after_help("A server's request that is signed with a new key adds its operator.")
     .arg(key_flag())
     .arg(flags::switch("pending").help(
@@ -58,12 +58,12 @@ pub(crate) fn address_argument(help: &'static str) -> Arg {
     Arg::new("address").value_name("ADDRESS").help(help)
 }
 
-/// The UDP address in the argument ADDRESS, which only a client lacks.
+/// The address in the argument ADDRESS, which only a client lacks.
 pub(crate) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>, CliError> {
     match (kind, matches.get_one::<String>("address")) {
         (Kind::Client, None) => Ok(None),
         (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
-        (_, None) => bail!("pass the new {}'s UDP address, as HOST:PORT", kind.name()),
+        (_, None) => bail!("pass the new {}'s address, as HOST:PORT", kind.name()),
         (_, Some(address)) => Ok(Some(node::address(address)?)),
     }
 }

@@ -13,7 +13,7 @@ use crate::tool::deployment::rules::node;
 pub(crate) fn command() -> Command {
     subcommand("move", "Give a server, aggregator or relay another address, and print the remaining steps")
         .arg(node_argument())
-        .arg(address_argument("Its new UDP address as HOST:PORT").required(true))
+        .arg(address_argument("Its new address as HOST:PORT").required(true))
 }
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {

@@ -39,7 +39,7 @@ pub(crate) fn command() -> Command {
          reads and writes uses zipnet join instead.",
     )
     .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
-    .arg(add::address_argument("Its UDP address as HOST:PORT. A client has none"))
+    .arg(add::address_argument("Its address as HOST:PORT. A client has none"))
     .arg(init::instance_flag())
     .arg(
         key_flag().help(

@@ -20,7 +20,7 @@ pub(crate) fn command() -> Command {
     .after_help("A server's request that is signed with a new key replaces the old server's operator.")
     .arg(node_argument())
     .arg(address_argument(
-        "The successor's UDP address as HOST:PORT. Both run for a while, so it must be a new one",
+        "The successor's address as HOST:PORT. Both run for a while, so it must be a new one",
     ))
     .arg(key_flag())
     .arg(request_flag())
