@@ -215,6 +215,8 @@ pub struct Controls {
     pub(crate) requests: mpsc::UnboundedReceiver<Control>,
     pub(crate) consumer: Option<Arc<dyn Consumer>>,
     archive: Option<Arc<dyn Archive>>,
+    /// The last one that a handle has set. It outlasts a restart within the process.
+    pub(crate) offer: Option<Offer>,
 }
 
 impl Controls {
@@ -252,7 +254,7 @@ impl Drop for Controls {
 #[must_use]
 pub fn control() -> (Handle, Controls) {
     let (sender, receiver) = mpsc::unbounded();
-    (Handle(sender), Controls { requests: receiver, consumer: None, archive: None })
+    (Handle(sender), Controls { requests: receiver, consumer: None, archive: None, offer: None })
 }
 
 impl Handle {

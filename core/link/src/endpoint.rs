@@ -195,6 +195,7 @@ impl<H: Host> Endpoint<H> {
     /// Runs the event loop until the node is stopped, refused or broken, then closes all connections.
     pub async fn run(&mut self, driver: &mut dyn Driver<H>, controls: &mut Controls) -> Exit {
         self.use_stored_statements(driver);
+        self.offers.set_own(controls.offer.clone());
         let mut orphaned = false;
         let mut state_check_at = Time::default();
         let (mut alarm, mut expiry) = (Alarm::new(), Alarm::new());
@@ -238,6 +239,9 @@ impl<H: Host> Endpoint<H> {
                             control,
                             Control::Publish { .. } | Control::Submit { .. } | Control::Expire(_)
                         );
+                        if let Control::Offer(offer) = &control {
+                            controls.offer.clone_from(offer);
+                        }
                         self.control(driver, control);
                         if is_secret && !alarm.is_due(&self.host) {
                             self.run_effects(driver);
