@@ -421,9 +421,11 @@ impl Cast {
             env.remove(HISTORY_DAYS);
         }
         if self.is_recommended() && self.is_archive(node) {
-            // It has only its descriptor.
+            // It has only its descriptor. In a guest, it also has the floor that the clients' image measures.
             env.remove(KEY_LIFETIME);
-            env.remove(MIN_PARTICIPANTS);
+            if !self.images.is_guest(node) {
+                env.remove(MIN_PARTICIPANTS);
+            }
         }
         match hint {
             // The descriptor has the addresses.

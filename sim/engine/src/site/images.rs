@@ -201,6 +201,10 @@ impl Images {
         }
     }
 
+    pub(crate) fn is_guest(&self, node: usize) -> bool {
+        self.guests.contains_key(&node)
+    }
+
     /// Whether the latest process of a node was started in a guest.
     pub(crate) fn has_booted(&self, node: usize) -> bool {
         self.guests.get(&node).is_some_and(|guest| guest.booted.is_some())
