@@ -34,10 +34,10 @@ fn a_member_keeps_its_proxy_until_it_names_another() {
 #[test]
 fn a_flag_is_neither_empty_nor_has_a_password() {
     let none = variables([]);
-    for (program, command) in [("zipnet", &["join"][..]), ("zipnet", &["tail"]), ("zipnet-client", &[])] {
+    for (program, command) in [("zipnet", &["join"][..]), ("zipnet", &["tail"]), ("client", &[])] {
         for (url, cause) in [("", "--proxy is empty"), (WITH_PASSWORD, "set the variable ZIPNET_PROXY")] {
             let ended = run(program, &[command, &["--proxy", url]].concat(), &none);
-            ended.assert_code(2).assert_stderr(cause);
+            ended.assert_code(78).assert_stderr(cause);
             assert!(!ended.stderr.contains("hunter2"), "{}", ended.stderr);
         }
     }
@@ -48,9 +48,9 @@ fn the_settings_of_a_client_show_no_password() {
     for (url, shown) in [(WITH_PASSWORD, "(not shown)"), ("socks5://me:hunter2@proxy.example:1", "(invalid)")]
     {
         let settings = variables([("ZIPNET_INSTANCE", "acme"), ("ZIPNET_PROXY", url)]);
-        run("zipnet-client", &["config", "show"], &settings).assert_stdout(&format!("ZIPNET_PROXY={shown}"));
+        run("client", &["config", "show"], &settings).assert_stdout(&format!("ZIPNET_PROXY={shown}"));
 
-        let checked = run("zipnet-client", &["check"], &settings);
+        let checked = run("client", &["check"], &settings);
         assert!(!(checked.stdout + &checked.stderr).contains("hunter2"));
     }
 }

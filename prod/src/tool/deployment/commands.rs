@@ -39,7 +39,7 @@ use super::rules::description::file;
 use super::rules::node::Kind;
 use super::rules::plan::operators::turnover;
 use super::rules::plan::pauses::{Cause, pauses};
-use super::rules::plan::risk::{Consent, Refusal};
+use super::rules::plan::risk::{self, Consent, Refusal};
 use super::rules::plan::{Step, review};
 use super::rules::settings;
 use super::rules::words::fill;
@@ -123,7 +123,7 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     if let Some(origin) = &origin {
         terminal::to_stdout(&format!("{origin}\n\n"));
-        apply::refuse_unsigned_server(&deployment.risks)?;
+        risk::check_offer(&deployment.risks)?;
     }
     consent(&deployment, matches, is_received)?;
 

@@ -139,7 +139,11 @@ fn a_server_that_is_no_longer_listed_does_not_keep_the_last_answer() {
     let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
     assert!(world.until_says("check o2 --peers", "Nothing needs to change"));
 
-    world.edit("o0/server/allowed-servers", |list| list.replace(&world.id("o2/server"), &"11".repeat(32)));
+    let listed = ["o0", "o1"].map(|folder| world.id(&format!("{folder}/server"))).join(",");
+    world.edit("o0/server/node.env", |settings| {
+        let others = settings.lines().filter(|line| !line.starts_with("ZIPNET_ALLOWED_SERVERS="));
+        format!("{}\nZIPNET_ALLOWED_SERVERS={listed}\n", Vec::from_iter(others).join("\n"))
+    });
     assert!(!world.until_says("check o2 --peers", "server-1: unknown"));
 }
 

@@ -21,7 +21,6 @@ use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::receive;
-use crate::tool::deployment::rules::plan::risk::Risk;
 use crate::{digits, flags, terminal};
 
 pub(crate) fn command() -> Command {
@@ -142,14 +141,6 @@ fn merge(
         receive::merge(&deployment.applied, &deployment.next, other, keeps_settings, &deployment.holder());
     deployment.accept(merged.context(format!("failed to use {source}"))?);
     Ok(())
-}
-
-/// No flag accepts this risk from an offer, because a stolen server key would then add voters.
-pub(super) fn refuse_unsigned_server(risks: &[Risk]) -> Result<(), CliError> {
-    match risks.iter().find(|risk| matches!(risk, Risk::UnsignedServer(_))) {
-        Some(risk) => bail!("{risk}\nNothing was changed. Only a file can add such a server."),
-        None => Ok(()),
-    }
 }
 
 /// Fails unless the operator agrees to the change that was just shown.

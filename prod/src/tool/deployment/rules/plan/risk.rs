@@ -192,6 +192,8 @@ pub(crate) enum Refusal {
     OtherFingerprint(Digest),
     #[error("{}\nNothing was changed. If this is intended, pass --force.", lines(.0))]
     Risks(Vec<Risk>),
+    #[error("{0}\nNothing was changed. Only a file can add such a server.")]
+    Offer(Box<Risk>),
     /// The fingerprint is not shown, because it must come over another channel.
     #[error("{}\nNothing was changed. Confirm these keys with the other operators first.", lines(.0))]
     ReceivedOperators(Vec<Risk>),
@@ -223,6 +225,12 @@ impl Consent {
             Err(Refusal::Risks(risks))
         }
     }
+}
+
+/// No flag accepts an unsigned server from an offer, because a stolen server key could then add voters.
+pub(crate) fn check_offer(risks: &[Risk]) -> Result<(), Refusal> {
+    let unsigned = risks.iter().find(|risk| matches!(risk, Risk::UnsignedServer(_)));
+    unsigned.map_or(Ok(()), |risk| Err(Refusal::Offer(Box::new(risk.clone()))))
 }
 
 /// Adds those risks that are not known yet.
