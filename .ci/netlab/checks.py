@@ -68,7 +68,8 @@ def through_proxy(scheme: str, port: int, command: str) -> str:
     proxy.kill()
     member.stop()
     member.start()
-    until("the member names the proxy as the cause", lambda: f"{NODES}:{port} does not answer" in member.log.read_text())
+    cause = f"{NODES}:{port} does not answer"
+    until("the member names the proxy as the cause", lambda: cause in member.log.read_text())
     time.sleep(5)
     start(log, f"exec {command}")
     member.await_round()

@@ -107,7 +107,7 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         ("members = [", &format!("members = [{sybils}"), "admits 3 clients at once"),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("revisions = [", "revisions = [['junk', 1],", "entries that this release does not know"),
-        ("[descriptor]", "[descriptor]\njunk = 1", "entries that this release does not know"),
+        ("parameters = {", "parameters = { junk = 1,", "entries that this release does not know"),
         ("schema = 2", "\u{1b}[2J", "failed to get the description of server-1"),
     ] {
         // It keeps its revision, so only the text gives it away.
