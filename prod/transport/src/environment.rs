@@ -355,7 +355,7 @@ mod tests {
         let taken = take([foreign.clone(), odd.clone(), plain.clone()]).expect("ours is a text");
         assert_eq!(taken, BTreeMap::from([("ZIPNET_INSTANCE".to_owned(), "acme".to_owned())]));
         let secret = (bytes(b"ZIPNET_SECRET"), bytes(b"zq7\xff"));
-        let name = (bytes(b"ZIPNET_\xff"), bytes(b"zq7"));
+        let name = (bytes(b"ZIPNET_SECRE\xff"), bytes(b"zq7"));
         let mistakes = take([foreign, odd, plain, secret, name]).expect_err("two are no text");
         let said: Vec<_> = mistakes.iter().map(ToString::to_string).collect();
         assert_eq!(

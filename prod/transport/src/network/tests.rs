@@ -135,7 +135,8 @@ async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
     dialled.send(Channel::Control, vec![1].into()).unwrap();
     dialled.close(9);
     assert_eq!(accepted.receive().await, Ok((Channel::Control, vec![1].into())));
-    assert_eq!(accepted.receive().await, Err(LinkError::Closed(9)));
+    // As over UDP, a receiver that has read everything may close before the code arrives.
+    assert!(matches!(accepted.receive().await, Err(LinkError::Closed(0 | 9))));
 }
 
 #[tokio::test]
