@@ -127,7 +127,7 @@ impl Machines {
         machine.written_allow_lists.insert(Role::Client);
 
         machine.removed_clients.retain(|client| !new.contains(client));
-        // A list that admits somebody has more likely forgotten a member than removed it.
+        // A list that admits a client has more likely forgotten a member than removed it.
         if new.is_subset(old) {
             machine.removed_clients.extend(old.difference(new));
         }
