@@ -47,6 +47,20 @@ def without_udp() -> str:
     return "passed: without UDP, a member uses TCP, returns to UDP, and falls back again"
 
 
+def with_only_handshakes() -> str:
+    instance = Instance("handshakes", 2, FAST)
+    site = Site()
+    site.udp_lifetime = 0.5
+    member = take_part(instance, site, "over TCP")
+
+    # A probe after 30 s would succeed, and must not take the member back to UDP.
+    site.flows.clear()
+    time.sleep(35)
+    assert Flow(socket.IPPROTO_UDP, NODES, instance.aggregator_port) not in site.flows, site.flows
+    member.await_round()
+    return "passed: where UDP stops after its handshake, a member stays with TCP"
+
+
 def through_proxy(scheme: str, port: int, command: str) -> str:
     log = Path(f"{scheme}-proxy.log")
     proxy = start(log, f"exec {command}")
@@ -89,4 +103,4 @@ def through_http() -> str:
     return through_proxy("http", 3128, "tinyproxy -d -c tinyproxy.conf")
 
 
-ALL: list[Callable[[], str]] = [without_udp, through_socks, through_http]
+ALL: list[Callable[[], str]] = [without_udp, with_only_handshakes, through_socks, through_http]

@@ -17,6 +17,7 @@ NODES = "10.9.0.1"
 NODES_NAME = "nodes.test"
 TUNSETIFF = 0x400454CA
 TUN_WITHOUT_HEADER = 0x1001
+IP_AND_UDP_HEADERS = 28
 
 _numbers = itertools.count(1)
 
@@ -44,6 +45,9 @@ def set_up_nodes() -> None:
 class Site:
     def __init__(self, *, blocks_udp: bool = False, round_trip: float = 0, loss: float = 0) -> None:
         self.blocks_udp = blocks_udp
+        # If set, UDP stops this many seconds after the last packet of a QUIC handshake.
+        self.udp_lifetime: float | None = None
+        self._last_handshake = 0.0
         self.round_trip = round_trip
         self.loss = loss
         self.flows: set[Flow] = set()
@@ -85,9 +89,18 @@ class Site:
             if direction == 0:
                 self.flows.add(flow)
 
-            is_blocked = self.blocks_udp and flow.protocol == socket.IPPROTO_UDP
+            is_blocked = flow.protocol == socket.IPPROTO_UDP and self._blocks_datagram(packet)
             if not is_blocked and random.random() >= self.loss:
                 under_way.put((time.monotonic() + self.round_trip / 2, packet))
+
+    def _blocks_datagram(self, packet: bytes) -> bool:
+        if self.udp_lifetime is None:
+            return self.blocks_udp
+
+        # Only the packets of a handshake have QUIC's long header.
+        if packet[IP_AND_UDP_HEADERS] & 0x80:
+            self._last_handshake = time.monotonic()
+        return time.monotonic() > self._last_handshake + self.udp_lifetime
 
 
 def _deliver(under_way: "queue.Queue[tuple[float, bytes]]", target: int) -> None:

@@ -6,6 +6,7 @@
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
 //! - `dial`, `listener`: open and accept connections; `waiting`: those that may be evicted
+//! - `fallback`: when a client leaves UDP, and returns to it
 //! - `tunnel`: QUIC over TCP; [`packets`]: its frames; `proxy`: its stream through a proxy
 //! - `reset`: ends the connections of a crashed process
 //! - [`tls`]: TLS with raw public keys; `hybrid`: its post-quantum key exchange
@@ -23,9 +24,10 @@ use quinn::{AckFrequencyConfig, IdleTimeout, TransportConfig, VarInt};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
+use zipnet_core::types::time::Time;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
@@ -33,6 +35,7 @@ use zipnet_link::connection::transport::{Address, Channel, Connection as _, IDLE
 
 mod connection;
 mod dial;
+mod fallback;
 pub mod framing;
 mod hybrid;
 mod inbound;
@@ -51,6 +54,7 @@ mod waiting;
 
 pub use connection::QuicConnection;
 use dial::Dial;
+use fallback::UdpRecords;
 use listener::Listener;
 pub use listener::TcpAcceptor;
 use tunnel::Tunnels;
@@ -126,6 +130,7 @@ struct Udp {
     client: Mutex<quinn::ClientConfig>,
     /// Whether a dial also tries TCP.
     falls_back: AtomicBool,
+    records: UdpRecords,
 }
 
 impl QuicLink {
@@ -151,8 +156,13 @@ impl QuicLink {
         let config = reset::endpoint_config(identity, local);
         let endpoint = quinn::Endpoint::new(config, Some(server), socket, Arc::new(quinn::TokioRuntime))?;
 
-        let udp =
-            Udp { endpoint: endpoint.clone(), local, client: Mutex::new(client), falls_back: false.into() };
+        let udp = Udp {
+            endpoint: endpoint.clone(),
+            local,
+            client: Mutex::new(client),
+            falls_back: false.into(),
+            records: UdpRecords::new(),
+        };
         let address = advertise.unwrap_or_else(|| Address(reachable(local).to_string()));
         let link = Self::new(identity, Socket::Udp(udp), address, limits);
         lock(&link.0.accepting).spawn(link.0.listener.clone().accept_udp(endpoint));
@@ -252,6 +262,10 @@ impl Udp {
     fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
         lock(&self.client)
     }
+}
+
+fn time_since(start: Instant) -> Time {
+    Time(u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -85,6 +85,10 @@ impl QuicConnection {
         self.0.place.get_or_init(|| place);
     }
 
+    pub(super) fn route(&self) -> Route {
+        self.0.route
+    }
+
     pub(super) fn downgrade(&self) -> WeakConnection {
         WeakConnection { inner: Arc::downgrade(&self.0), quic: self.0.quic.clone() }
     }
@@ -103,8 +107,8 @@ impl WeakConnection {
         self.inner.upgrade().map(QuicConnection)
     }
 
-    pub(super) async fn closed(&self) {
-        self.quic.closed().await;
+    pub(super) async fn closed(&self) -> ConnectionError {
+        self.quic.closed().await
     }
 }
 

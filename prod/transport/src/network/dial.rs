@@ -4,8 +4,8 @@ use core::pin::pin;
 use core::time::Duration;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 
 use futures_util::StreamExt as _;
 use futures_util::future::{Either, select};
@@ -14,10 +14,10 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Proxy;
-use zipnet_link::connection::route::{Route, UDP_HEAD_START, probe_wait};
+use zipnet_link::connection::route::{Route, UDP_HEAD_START};
 use zipnet_link::connection::transport::{Address, Connection as _};
 
-use super::connection::WeakConnection;
+use super::fallback::return_to_udp;
 use super::{HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, proxy, tls};
 
 /// The delay between dials to successive addresses of one name.
@@ -67,13 +67,33 @@ impl Dial<'_> {
             }
         };
 
-        let over_udp = self.over_udp(udp, &found, until);
         if !udp.falls_back.load(Ordering::Relaxed) {
-            return over_udp.await;
+            return self.over_udp(udp, &found, until).await;
         }
+
+        let connection = if udp.records.is_avoided(self.address) {
+            self.preferring_tcp(udp, &found, until).await?
+        } else {
+            self.preferring_udp(udp, &found, until).await?
+        };
+        if connection.route() == Route::Udp {
+            drop(tokio::spawn(udp.records.clone().follow(self.address.clone(), connection.downgrade())));
+        }
+        Ok(connection)
+    }
+
+    async fn preferring_tcp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
+        match self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await {
+            Ok(connection) if self.is_wanted(&connection) => Ok(connection),
+            Ok(_) | Err(_) => self.over_udp(udp, found, Instant::now() + HANDSHAKE_TIMEOUT).await,
+        }
+    }
+
+    async fn preferring_udp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
+        let over_udp = self.over_udp(udp, found, until);
         let over_tcp = async {
             sleep(UDP_HEAD_START).await;
-            self.first_wanted(udp, &found, |to| self.over_tcp(udp, to, until)).await
+            self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await
         };
 
         let both = |udp: String, tcp: String| format!("{udp}; over TCP: {tcp}");
@@ -149,32 +169,6 @@ impl Dial<'_> {
         }
         other.ok_or(why)
     }
-}
-
-/// Tries UDP from time to time, and closes a connection over TCP once that works. The node then dials again.
-///
-/// The future is boxed, because it dials, and a dial starts it.
-fn return_to_udp(
-    link: Weak<Inner>,
-    connection: WeakConnection,
-    to: SocketAddr,
-) -> futures_util::future::BoxFuture<'static, Option<()>> {
-    Box::pin(async move {
-        for failures in 0.. {
-            timeout(probe_wait(failures), connection.closed()).await.err()?;
-
-            let (link, connection) = (link.upgrade()?, connection.upgrade()?);
-            let Socket::Udp(udp) = &link.socket else { break };
-            let dial = Dial { link: &link, address: &connection.dialled()?, wanted: &[connection.peer()] };
-            // A slower answer would lose against TCP again.
-            let probe = dial.over_udp(udp, &[to], Instant::now() + 2 * UDP_HEAD_START).await;
-            if probe.is_ok_and(|probe| dial.is_wanted(&probe)) {
-                connection.close(0);
-                break;
-            }
-        }
-        None
-    })
 }
 
 /// Connects from the address of the UDP socket, so that `ZIPNET_LISTEN` chooses the interface for both.

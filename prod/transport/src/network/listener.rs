@@ -164,10 +164,9 @@ pub(super) fn bind_tcp(address: SocketAddr, own: Option<&TcpListener>) -> io::Re
     }
     socket.set_reuse_address(true)?;
     let listen = |socket: &Socket| socket.bind(&address.into()).and_then(|()| socket.listen(TCP_BACKLOG));
-    match own.filter(|_| address.ip().is_unspecified()).map(SockRef::from) {
-        None => listen(&socket)?,
+    match own.map(SockRef::from) {
         // Linux lets a wildcard address overlap a specific one only while both sockets have this option.
-        Some(own) => {
+        Some(own) if address.ip().is_unspecified() => {
             own.set_reuse_port(true)?;
             socket.set_reuse_port(true)?;
             let listening = listen(&socket);
@@ -175,6 +174,7 @@ pub(super) fn bind_tcp(address: SocketAddr, own: Option<&TcpListener>) -> io::Re
             socket.set_reuse_port(false)?;
             listening?;
         }
+        Some(_) | None => listen(&socket)?,
     }
     TcpListener::from_std(socket.into()).map(Some)
 }

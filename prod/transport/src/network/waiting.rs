@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use zipnet_core::types::time::Time;
 use zipnet_link::connection::limits::{Origin, PendingHandshakes};
+
+use super::{lock, time_since};
 
 /// Clones share the set.
 #[derive(Clone)]
@@ -41,7 +42,7 @@ impl Waiting {
     /// `None` if there is no room.
     pub(super) fn enter(&self, from: IpAddr) -> Option<Place> {
         let state = &mut *self.lock();
-        let now = Time(u64::try_from(state.began.elapsed().as_nanos()).unwrap_or(u64::MAX));
+        let now = time_since(state.began);
         state.last = state.last.wrapping_add(1);
 
         let evicted = state.pending.enter(now, state.last, Some(Origin::of(from))).ok()?;
@@ -59,7 +60,7 @@ impl Waiting {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.0)
     }
 }
 
