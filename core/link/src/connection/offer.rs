@@ -56,8 +56,8 @@ pub struct PeerOffer {
     pub offer: Option<Offer>,
     /// Whether that came over the present link. Otherwise, the peer may have another one by now.
     pub is_current: bool,
-    /// Whether a statement has dropped this server.
-    pub is_replaced: bool,
+    /// Whether this is a server that none of this node's statements names.
+    pub is_unnamed: bool,
 }
 
 /// The peers whose descriptions differ from a node's own, or may differ.
@@ -184,11 +184,7 @@ mod tests {
             (9, Role::Aggregator, Some(revision(4, 4)), true),
         ] {
             let offer = theirs.map(|revision| Offer::new(revision, ""));
-            view.add(
-                revision(5, 5),
-                peer(number),
-                &PeerOffer { role, offer, is_current, is_replaced: false },
-            );
+            view.add(revision(5, 5), peer(number), &PeerOffer { role, offer, is_current, is_unnamed: false });
         }
 
         assert_eq!(view.ahead, [2, 4, 6].map(peer).into());

@@ -154,10 +154,12 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn peer_offers(&self) -> BTreeMap<PeerId, PeerOffer> {
         let offers = &self.offers;
         let replaced = offers.replaced.iter().filter(|peer| offers.received.contains_key(peer));
+        let named = BTreeSet::from_iter(self.stated_servers());
         let known = |(peer, role): (&PeerId, &Role)| {
             let is_current = self.links.link(peer).is_some_and(|entry| entry.offers.has_received);
             let offer = offers.received.get(peer).cloned();
-            (*peer, PeerOffer { role: *role, offer, is_current, is_replaced: offers.replaced.contains(peer) })
+            let is_unnamed = *role == Role::Server && self.statements.is_some() && !named.contains(peer);
+            (*peer, PeerOffer { role: *role, offer, is_current, is_unnamed })
         };
         offers.listed.iter().chain(replaced.map(|peer| (peer, &Role::Server))).map(known).collect()
     }

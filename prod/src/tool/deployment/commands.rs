@@ -142,10 +142,10 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     terminal::to_stdout(&forecast(&deployment, &steps, applies));
 
     let is_dry = matches.get_flag("dry-run");
-    if origin.is_some() {
+    if let Some(origin) = &origin {
         terminal::to_stdout(&deployment.report.text(deployment.files.root(), true));
         if !is_dry && deployment.next != deployment.applied {
-            apply::confirm(matches)?;
+            apply::confirm(origin, matches)?;
         }
     }
     if !is_dry {

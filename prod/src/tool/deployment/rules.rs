@@ -1,6 +1,7 @@
 //! The rules of a deployment. They read no file, clock or argument, and print nothing.
 //!
 //! - The data: the `description` with its `node`s and `settings`, a `request`, and a node's `configuration` in an `env_file`
+//! - `offer` judges what a peer offers
 //! - `plan` checks a change and orders its steps, and `rehearsal` turns them into a scenario
 //! - `derive` gives the `local` nodes their configurations, `adopt` does the reverse, and `group` compares them
 
@@ -13,6 +14,7 @@ pub(crate) mod error;
 pub(crate) mod group;
 pub(crate) mod local;
 pub(crate) mod node;
+pub(crate) mod offer;
 pub(crate) mod plan;
 pub(crate) mod rehearsal;
 pub(crate) mod request;

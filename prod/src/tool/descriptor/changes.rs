@@ -6,7 +6,7 @@ use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_node::config::parameter_settings;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_node::descriptor::{ClientSettings, Descriptor};
 use zipnet_transport::http::redacted;
 
 use super::show;
@@ -88,6 +88,10 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
         let key =
             |it: &Descriptor| String::from_iter(it.attestation.map(|it| PeerId(it.release_key).to_string()));
         compare("release key", &key, true);
+    }
+    for variable in ClientSettings::variables() {
+        let value = |it: &Descriptor| it.client_settings.get(variable.name).unwrap_or("unset").to_owned();
+        compare(&format!("members' {}", ClientSettings::key(variable.name)), &value, false);
     }
     for operator in old.operators.statements().map(|statement| statement.operator) {
         let sequence = |it: &Descriptor| it.operators.get(&operator).map(|it| it.declares.sequence);

@@ -8,7 +8,7 @@ use zipnet_link::connection::offer::Offer;
 
 use super::Folder;
 use super::independent::founded;
-use crate::support::{reserved_address, until_fits};
+use crate::support::{NAME, reserved_address, until_fits};
 use crate::tool::descriptor::init::start;
 
 const NODES: [(&str, &str); 4] = [("o0", "server"), ("o1", "server"), ("o2", "server"), ("g", "aggregator")];
@@ -102,9 +102,12 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
     let before = world.read("o1/deployment.toml");
 
     let sybils = String::from_iter(["11", "22", "33"].map(|byte| format!("'{}',", byte.repeat(32))));
+    let strangers =
+        String::from_iter((10..21).map(|n| format!("{{ id = '{}' }},", n.to_string().repeat(32))));
     for (old, new, cause) in [
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
         ("members = [", &format!("members = [{sybils}"), "admits 3 clients at once"),
+        ("removed = [", &format!("removed = [{strangers}"), "removes 11 ids that were never listed"),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("revisions = [", "revisions = [['junk', 1],", "entries that this release does not know"),
         ("parameters = {", "parameters = { junk = 1,", "entries that this release does not know"),
@@ -124,6 +127,8 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
     };
     offer("revisions = [", "revisions = [['max_absent', 9000],");
     world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
+    offer("client_settings = {", "client_settings = { cadence = '1000',");
+    world.until_says("apply o1 --from server-1 --force --dry-run", "members' cadence: unset -> 1000");
     offer("removed = [", &format!("removed = [{{ id = '{}', changes = 2 }},", world.id("m0/client")));
     world.until_says("apply o1 --from server-1 --dry-run", "claims that");
     offer(
@@ -131,6 +136,24 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         &format!("nodes = [{{ name = 'server-9', address = 'a.test:1', id = '{}' }},", "11".repeat(32)),
     );
     assert!(!world.until_says("apply o1 --from server-1 --force", "Only a file can add such a server"));
+}
+
+#[test]
+fn an_offer_shows_its_statements_and_warns_of_a_server_that_none_names() {
+    let world = on_loopback();
+    let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
+    assert!(world.until_says("check o1 --peers", "Nothing needs to change"));
+
+    let dry_run = "apply o1 --from server-3 --force --dry-run";
+    world.must(0, "add o2 server a.test:1 --key k2");
+    world.until_says(dry_run, "\"a.test:1\"");
+    assert!(!world.must(0, dry_run).contains("was stolen"));
+
+    // The nodes learn of the replacement, and this folder does not.
+    let successor = format!("--instance {NAME} --servers {}@b.test:1", "11".repeat(32));
+    world.ok(&format!("descriptor sign --key ./k2 {successor} --sequence 9 --to ./replaced"));
+    world.ok("descriptor publish ./replaced --descriptor ./o0/descriptor.json --force");
+    world.until_says(dry_run, "was stolen");
 }
 
 #[test]

@@ -143,12 +143,13 @@ fn merge(
     Ok(())
 }
 
-/// Fails unless the operator agrees to the change that was just shown.
-pub(super) fn confirm(matches: &ArgMatches) -> Result<(), CliError> {
+/// Fails unless the operator agrees to the change that was just shown. It repeats whose change that is, because a long one
+/// would scroll that out of view.
+pub(super) fn confirm(origin: &str, matches: &ArgMatches) -> Result<(), CliError> {
     if matches.get_flag("yes") {
         return Ok(());
     }
-    terminal::to_stdout("\nApply this? Type yes or no:\n");
+    terminal::to_stdout(&format!("\n{origin}\n\nApply this? Type yes or no:\n"));
 
     let mut answer = String::new();
     std::io::stdin().lock().read_line(&mut answer).context("failed to read the answer")?;

@@ -9,24 +9,19 @@ use zipnet_link::control::KnownOffers;
 
 use super::select;
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal::one_line;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::{Kind, Node};
+use crate::tool::deployment::rules::offer::{NOT_LINKED, difference, examine};
 use crate::tool::node::page;
 use crate::tool::node::status::POLL;
 
 /// An offer takes about two seconds from one operator's command to the other nodes.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-const NAME_LEN_MAX: usize = 80;
-const REASON_LEN_MAX: usize = 160;
-
 const NO_ANSWER: &str = "no server or aggregator of this folder answers. It must run here, with release 0.1.4 or later, and \
                          only root can ask a service";
-const NOT_LINKED: &str =
-    "it is down or unreachable, runs release 0.1.3, or has not run apply since its upgrade";
 
 /// What the running nodes of this folder know together.
 #[derive(Default)]
@@ -34,6 +29,8 @@ struct Answers {
     /// By folder: what each node that has answered offers itself.
     own: BTreeMap<String, Option<Offer>>,
     peers: BTreeMap<PeerId, PeerOffer>,
+    /// The servers that the newest statements of any of those nodes do not name.
+    unnamed: BTreeSet<PeerId>,
 }
 
 impl Answers {
@@ -46,6 +43,10 @@ impl Answers {
 
             answers.own.insert(folder.name.clone(), own);
             for (peer, new) in peers {
+                if new.is_unnamed {
+                    answers.unnamed.insert(peer);
+                }
+
                 let rank = |known: &PeerOffer| (known.is_current, known.offer.is_some());
                 if answers.peers.get(&peer).is_none_or(|known| rank(known) < rank(&new)) {
                     answers.peers.insert(peer, new);
@@ -83,8 +84,8 @@ pub(super) async fn compare(deployment: &mut Deployment) {
 
     let answers = Answers::ask(deployment).await;
     let applied = deployment.applied.revision().digest;
-    for (folder, own) in answers.own.iter().filter(|_| !askable.is_empty()) {
-        if own.as_ref().is_none_or(|offer| offer.revision.digest != applied) {
+    for (folder, own) in &answers.own {
+        if !askable.is_empty() && own.as_ref().is_none_or(|offer| offer.revision.digest != applied) {
             let note = "does not tell the other nodes of this description yet: run apply, with --install for a service";
             deployment.report.note(folder, note);
         }
@@ -92,7 +93,10 @@ pub(super) async fn compare(deployment: &mut Deployment) {
 
     for node in others {
         let difference = if askable.contains(&node.kind) {
-            difference(&deployment.next, &node, &answers)
+            match answers.of(node.peer) {
+                Ok((offer, is_current)) => difference(&deployment.next, &node.name, offer, is_current),
+                Err(reason) => Some(format!("unknown, because {reason}")),
+            }
         } else {
             Some("unknown, because this folder's nodes cannot ask it".to_owned())
         };
@@ -100,57 +104,6 @@ pub(super) async fn compare(deployment: &mut Deployment) {
         let state = difference.unwrap_or_else(|| "the same description".to_owned());
         deployment.report.peer(&node.name, state, agrees);
     }
-}
-
-/// `None` only if the node has said over its present link that it has the same description.
-fn difference(own: &Description, node: &Node, answers: &Answers) -> Option<String> {
-    let (offer, is_current) = match answers.of(node.peer) {
-        Ok(answer) => answer,
-        Err(reason) => return Some(format!("unknown, because {reason}")),
-    };
-    let Comparison { is_ahead, is_behind } = match &offer.description {
-        None => own.revision().compare_peer(offer.revision),
-        Some(text) => match examine(own, text) {
-            Ok((_, comparison)) => comparison,
-            Err(reason) => return Some(format!("offers an unusable description: {reason}")),
-        },
-    };
-
-    let mut parts = Vec::new();
-    if is_ahead && offer.description.is_some() {
-        parts.push(format!("offers a change that this folder lacks: see apply --from {}", node.name));
-    } else if is_ahead {
-        parts.push(format!(
-            "says that it has a change that this folder lacks. If no server offers it, ask its operator for {}",
-            file::NAME
-        ));
-    }
-    if !is_current {
-        parts.push(format!("unknown at present, because {NOT_LINKED}"));
-    } else if is_behind {
-        parts.push("lacks a change that this folder has".to_owned());
-    }
-    (!parts.is_empty()).then(|| parts.join("; "))
-}
-
-/// Parses a peer's text, and compares it with `own`. It refuses what no server's operator has written with `apply`.
-fn examine(own: &Description, text: &str) -> Result<(Description, Comparison), String> {
-    let theirs = Description::parse(text).map_err(brief)?;
-    if !file::warnings(text).is_empty() || theirs.has_unknown_revision() {
-        return Err("it has entries that this release does not know".to_owned());
-    }
-    if theirs.nodes.iter().any(|node| node.name.len() > NAME_LEN_MAX) {
-        return Err(format!("a node's name has more than {NAME_LEN_MAX} characters"));
-    }
-
-    let comparison = own.compare_peer(&theirs).map_err(brief)?;
-    Ok((theirs, comparison))
-}
-
-/// A reason may quote a peer's text, which must not look like further lines of a report.
-fn brief(reason: impl ToString) -> String {
-    let reason = one_line(&reason.to_string());
-    Vec::from_iter(reason.split_whitespace()).join(" ").chars().take(REASON_LEN_MAX).collect()
 }
 
 /// The description that the named server offers, and whose it is, in words. It waits briefly for one that has a change,
@@ -174,11 +127,11 @@ pub(super) async fn fetch(deployment: &Deployment, written: &str) -> Result<(Des
         .context(format!("failed to get the description of {}", deployment.name(server)))
         .advice(format!("{remedy}, or get {} as a file", file::NAME))?;
 
-    let known = answers.peers.get(&server);
-    if known.is_some_and(|known| known.is_replaced) || !deployment.applied.pins().contains(&server) {
-        origin.push("That server is being replaced. If its key was stolen, do not apply this.".to_owned());
+    if answers.unnamed.contains(&server) || !deployment.applied.pins().contains(&server) {
+        origin.push("No published statement names that server, so it is new or being replaced.".to_owned());
+        origin.push("If its key was stolen, do not apply this.".to_owned());
     }
-    if known.is_some_and(|known| !known.is_current) {
+    if answers.peers.get(&server).is_some_and(|known| !known.is_current) {
         origin.push("It is from an earlier link, so that server may offer something else by now.".to_owned());
     }
     Ok((description, origin.join("\n")))

@@ -252,9 +252,11 @@ impl Deployment {
 
     /// How the other operators get the change from this folder's server, or else as a file.
     fn offer(&self, steps: &[Step], is_installed: bool) -> Vec<Words> {
-        let Some(server) = self.offering_server(steps).filter(|_| self.has_other_folders()) else {
-            return self.share();
-        };
+        if !self.has_other_folders() {
+            return Vec::new();
+        }
+        let Some(server) = self.offering_server(steps) else { return self.share() };
+
         let mut all = Vec::new();
         let mut flag = self.install_flag();
         if !flag.is_empty() && !is_installed {

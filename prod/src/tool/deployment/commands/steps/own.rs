@@ -31,7 +31,10 @@ impl Own<'_> {
             }
             let (own, others) = (self.part(step), self.part_of_others(step));
             if !own.is_empty() && !awaited.is_empty() && self.waits(step) {
-                all.extend(plain(format!("Wait until {}.", std::mem::take(&mut awaited).join(", and "))));
+                let condition = std::mem::take(&mut awaited).join(", and ");
+                all.extend(plain(format!(
+                    "Wait until {condition}. `zipnet deployment check` shows who has applied the change."
+                )));
             }
             if !own.is_empty() && matches!(step, Step::Publish(_) | Step::Sign(_)) {
                 has_published = true;

@@ -1,6 +1,6 @@
 //! Continues from a description that another operator may have written.
 
-use zipnet_core::signatures::descriptor::Declaration;
+use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_node::descriptor::Descriptor;
 use zipnet_reports::words::counted_len;
 
@@ -173,22 +173,43 @@ pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<Stri
         lines.push(format!("adds {} at {address}{replaced}: {}", node.name, node.peer));
     }
 
-    for statement in after.planned.statements().filter(|it| before.planned.get(&it.operator) != Some(it)) {
-        let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
-        let servers = Vec::from_iter(servers.iter().map(|server| after.name(*server)));
-        let addresses = Vec::from_iter(addresses.values().map(String::as_str));
-        let ends = match ended_logs.len() {
-            0 => String::new(),
-            count => format!(", and declares {}", counted_len(count, "ended log")),
-        };
-        lines.push(format!(
-            "has statement {sequence} of operator {}, with the servers [{}] and the addresses [{}]{ends}",
-            statement.operator.short(),
-            servers.join(", "),
-            addresses.join(", "),
-        ));
+    for node in before.nodes.iter().filter(|node| node.address.is_none()) {
+        if let Some(address) = after.node(node.peer).and_then(|it| it.address.as_ref()) {
+            lines.push(format!("gives {} the address {address}", node.name));
+        }
+    }
+
+    let published = &after.descriptor.operators;
+    for statement in published.statements() {
+        if before.descriptor.operators.get(&statement.operator) != Some(statement) {
+            lines.push(format!("publishes {}", contents(statement, after)));
+        }
+    }
+    for statement in after.planned.statements() {
+        let is_new = before.planned.get(&statement.operator) != Some(statement);
+        if is_new && published.get(&statement.operator) != Some(statement) {
+            lines.push(format!("has the unpublished {}", contents(statement, after)));
+        }
     }
     lines
+}
+
+/// An address is any text that its operator has signed, so it is quoted.
+fn contents(statement: &Statement, description: &Description) -> String {
+    let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
+    let servers = Vec::from_iter(servers.iter().map(|server| description.name(*server)));
+    let addresses =
+        addresses.iter().map(|(node, address)| format!("{} at {address:?}", description.name(*node)));
+    let ends = match ended_logs.len() {
+        0 => String::new(),
+        count => format!(", and declares {}", counted_len(count, "ended log")),
+    };
+    format!(
+        "statement {sequence} of operator {}, with the servers [{}] and the addresses [{}]{ends}",
+        statement.operator.short(),
+        servers.join(", "),
+        Vec::from_iter(addresses).join(", "),
+    )
 }
 
 /// Takes a descriptor with another fingerprint. An operator can edit that file, but a member has been sent it.
