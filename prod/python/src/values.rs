@@ -49,6 +49,7 @@ impl Value for Status {
             self.last_participants(),
             self.last_round_age().map(|age| age.as_secs()),
             self.to_string(),
+            self.route(),
         );
         new(py, "Status", fields)
     }

@@ -160,9 +160,10 @@ FIELDS = {
         "last_participants": int | None,
         "last_round_age": int | None,
         "text": str,
+        "route": str | None,
     },
 }
-FIELD_DEFAULTS = {"Broadcast": {"decoding": None}}
+FIELD_DEFAULTS = {"Broadcast": {"decoding": None}, "Status": {"route": None}}
 DOUBTS = {"Behind", "Contradicted", "Doubt", "Missing", "Refused"}
 
 # The values of each enum. A member's name is its value in capitals.

@@ -189,6 +189,8 @@ class Status:
     last_round_age: int | None
     """In seconds."""
     text: str = field(repr=False)
+    route: str | None = None
+    """What carries its link: "udp", "tcp" or "proxy"."""
 
     def __str__(self) -> str:
         return self.text
