@@ -144,7 +144,7 @@ pub trait Connection: Clone + Send + Sync + 'static {
     /// is gone. All protocol messages are resent or refetched, so both only cause delay.
     fn send(&self, channel: Channel, message: Bytes) -> Result<(), LinkError>;
 
-    /// Whether about `bytes` or more of what was sent on [`Channel::Protocol`] have not reached the peer yet.
+    /// Whether the messages on [`Channel::Protocol`] that have not wholly reached the peer have `bytes` or more in all.
     fn is_backlogged(&self, _bytes: usize) -> bool {
         false
     }

@@ -323,8 +323,11 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn next_effect(&mut self, endpoint: &Endpoint<H>) -> Option<Effect> {
         let now = endpoint.host.now();
         loop {
-            let is_backlogged = |peer: &PeerId, bytes| {
-                endpoint.links.link(peer).is_some_and(|link| link.connection.is_backlogged(bytes))
+            let is_backlogged = |peer: &PeerId| {
+                endpoint
+                    .links
+                    .link(peer)
+                    .is_some_and(|link| link.connection.is_backlogged(envelopes::BACKLOG_BYTES))
             };
             if let Some((to, bytes)) = self.envelopes.release(now, is_backlogged) {
                 return Some(Effect::Send { to, bytes });

@@ -12,6 +12,9 @@ use zipnet_core::types::time::Time;
 /// How often the link is checked while an envelope waits. The transport reports no progress by itself.
 const POLL: Duration = Duration::from_millis(100);
 
+/// A link with this many unacknowledged bytes is backlogged. Less may be a bundle or a request.
+pub(super) const BACKLOG_BYTES: usize = 4 << 10;
+
 #[derive(Debug, Default)]
 pub(super) struct Envelopes {
     /// The round of the newest envelope.
@@ -40,15 +43,14 @@ impl Envelopes {
         self.held.as_ref().map_or(Time::NEVER, |(.., due)| *due)
     }
 
-    /// The envelope to send now. `is_backlogged` says whether this many bytes have not reached a peer yet.
+    /// The envelope to send now.
     pub(super) fn release(
         &mut self,
         now: Time,
-        is_backlogged: impl FnOnce(&PeerId, usize) -> bool,
+        is_backlogged: impl FnOnce(&PeerId) -> bool,
     ) -> Option<(PeerId, Arc<[u8]>)> {
-        let (envelope, to, due) = self.held.as_mut().filter(|(.., due)| *due <= now)?;
-        // Less than this may be a bundle, a request, or the last packets of an envelope that has arrived.
-        if is_backlogged(to, (envelope.len() / 4).max(4 << 10)) {
+        let (_, to, due) = self.held.as_mut().filter(|(.., due)| *due <= now)?;
+        if is_backlogged(to) {
             *due = now.after(POLL);
             return None;
         }
@@ -66,10 +68,10 @@ mod tests {
         let mut envelopes = Envelopes::default();
         for (now, round) in [(0, 1), (3_000, 2)] {
             envelopes.hold(at(now), peer(1), [round].into());
-            assert_eq!(envelopes.release(at(now), |_, _| true), None);
+            assert_eq!(envelopes.release(at(now), |_| true), None);
         }
         assert_eq!(envelopes.deadline(), at(3_100));
-        assert_eq!(envelopes.release(at(3_100), |_, _| false), Some((peer(1), [2].into())));
+        assert_eq!(envelopes.release(at(3_100), |_| false), Some((peer(1), [2].into())));
         assert_eq!(envelopes.deadline(), Time::NEVER);
     }
 
@@ -81,6 +83,6 @@ mod tests {
         envelopes.end(Round(4));
         assert_eq!(envelopes.deadline(), at(0));
         envelopes.end(Round(5));
-        assert_eq!(envelopes.release(at(0), |_, _| false), None);
+        assert_eq!(envelopes.release(at(0), |_| false), None);
     }
 }
