@@ -65,4 +65,5 @@ jobs:
       - run: cargo build --locked --bins
       - run: target/debug/zipnet-sim run scenarios/runbooks --recommended --seeds 2
       - run: target/debug/zipnet local --rounds 3 --period 1s
-      - run: cargo test --locked --workspace --lib --config .ci/core-tests.toml
+      - run: . .ci/tools.sh && cd "$RUNNER_TEMP" && check_page "$GITHUB_WORKSPACE/target/debug/zipnet"
+      - run: cargo test --locked --workspace --lib --no-fail-fast
