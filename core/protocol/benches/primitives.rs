@@ -18,6 +18,7 @@ use aes::Aes128;
 use aes::cipher::{KeyIvInit, StreamCipher};
 use criterion::{Criterion, Throughput};
 use ctr::{Ctr64BE, Ctr128BE};
+use ed25519_dalek::{Signer as _, SigningKey};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::crypto::key::{Identity, NodeSecret, PublicKey, RoundSecret, verify};
 use zipnet_core::crypto::pad::{PadParty, PairKey, pair_key, xor_pad};
@@ -27,17 +28,17 @@ use zipnet_core::layout::fold::xor_into;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::partial::{finalise, partial_body};
 use zipnet_core::layout::seal::seal;
-use zipnet_core::layout::slot::{message_tree, write_slot};
+use zipnet_core::layout::slot::{Payload, message_tree, write_slot};
 use zipnet_core::machine::{Done, Job};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
-use zipnet_core::wire::message::{ClientSet, Floors, Header, Previous, Record, RosterServer};
+use zipnet_core::wire::message::{Bundle, ClientSet, Floors, Header, Previous, Record, RosterServer};
 
 use self::timing::compare;
 
 const PARAMS: RoundParams = RoundParams::DEFAULT;
 const HEADER: Digest = Digest([3; 32]);
-const CLIENTS: usize = 1000;
+const CLIENTS: usize = 8000;
 
 /// An operation and its reference. Each call performs the whole operation once.
 struct Pair {
@@ -126,7 +127,7 @@ fn partial() -> Pair {
     let (target, reference) = pads();
     Pair {
         name: "partial, per client",
-        per_call: 1000,
+        per_call: CLIENTS as u32,
         even: false,
         target,
         ours: Box::new(move || {
@@ -146,41 +147,74 @@ impl Checks for Again {
     }
 }
 
-/// A partial as a server makes it: with cached pair keys, and including digests and signature.
-fn job() -> Pair {
-    let mut keyring = Keyring::with_checks(
-        Again,
-        &NodeSecret::from_bytes(UniqueId::from_text("a server").0),
-        Role::Server,
-        UniqueId::default(),
-        None,
-        Some(Floors { participants: 1, servers: None }),
-        [1; 32],
-    );
-    let Done::BundleMade(bundle) =
-        keyring.perform(&Job::MakeBundle { epoch: Epoch(1), fresh_key: true }, || [0x5a; 32])
-    else {
+/// A keyring with a round key, and its bundle.
+fn keyring(name: &str, role: Role) -> (Keyring<Again>, Bundle) {
+    let secret = NodeSecret::from_bytes(UniqueId::from_text(name).0);
+    let floors = (role == Role::Server).then_some(Floors { participants: 1, servers: None });
+    let mut keyring = Keyring::with_checks(Again, &secret, role, UniqueId::default(), None, floors, [1; 32]);
+
+    let job = Job::MakeBundle { epoch: Epoch(1), fresh_key: true };
+    let Done::BundleMade(bundle) = keyring.perform(&job, || UniqueId::from_text(name).0) else {
         unreachable!("a bundle was asked for")
     };
-    let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();
-    let client = |number: usize| PadParty {
-        peer: PeerId(seed(number)),
-        round_key: RoundSecret::from_seed(&seed(number)).public(),
-    };
-    let clients: Vec<_> = (0..CLIENTS).map(client).collect();
-    let header = Header {
+    (keyring, bundle)
+}
+
+fn header(servers: Vec<RosterServer>) -> Header {
+    Header {
         log: LogId([1; 32]),
         round: Round(1),
         nonce: [1; 32],
         group: GroupId([3; 32]),
         params: PARAMS,
         previous: Previous { round: Round(0), record: HEADER, state: HEADER },
-        servers: vec![RosterServer::from(&bundle)],
-        clients: ClientSet { version: RegistryVersion(1), count: 1000, root: HEADER },
+        servers,
+        clients: ClientSet { version: RegistryVersion(1), count: CLIENTS as u32, root: HEADER },
         min_participants: 1,
         aggregator: PeerId([4; 32]),
         repeat: None,
+    }
+}
+
+/// An envelope as a client makes it: with cached pair keys, and including digests and signature.
+fn envelope() -> Pair {
+    let servers = ["one", "two", "three"].map(|name| RosterServer::from(&keyring(name, Role::Server).1));
+    let (mut keyring, bundle) = keyring("a client", Role::Client);
+    let payload = Payload::new(b"a message", &PARAMS).expect("it fits");
+    let job =
+        Job::Seal { header: Arc::new(header(servers.into())), epoch: bundle.epoch, payload, cover: false };
+
+    let mut pad = by_hand().map_or_else(|| Box::new(bare_pad) as XorPad, |(_, pad)| pad);
+    let key = SigningKey::from_bytes(&[1; 32]);
+    let mut acc = vec![0; PARAMS.vector_bytes()];
+    Pair {
+        name: "seal and sign for 3 servers, as a job of the keyring",
+        per_call: 1,
+        even: false,
+        target: "<= 1.25 x 3 bare pads + blake3 + Ed25519",
+        ours: Box::new(move || {
+            let done = keyring.perform(black_box(&job), || [0x5a; 32]);
+            assert!(matches!(black_box(done), Done::Sealed { .. }));
+        }),
+        reference: Box::new(move || {
+            for server in 0..3 {
+                pad(black_box(&[server; 32]), &mut acc);
+            }
+            black_box(key.sign(blake3::hash(&acc).as_bytes()));
+        }),
+    }
+}
+
+/// A partial as a server makes it: with cached pair keys, and including digests and signature.
+fn job() -> Pair {
+    let (mut keyring, bundle) = keyring("a server", Role::Server);
+    let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();
+    let client = |number: usize| PadParty {
+        peer: PeerId(seed(number)),
+        round_key: RoundSecret::from_seed(&seed(number)).public(),
     };
+    let clients: Vec<_> = (0..CLIENTS).map(client).collect();
+    let header = header(vec![RosterServer::from(&bundle)]);
     let (key_epoch, clients) = (bundle.epoch, clients.into());
     let job = Job::MakePartial {
         key_epoch,
@@ -192,7 +226,7 @@ fn job() -> Pair {
     let (target, reference) = pads();
     Pair {
         name: "partial as a job of the keyring, per client",
-        per_call: 1000,
+        per_call: CLIENTS as u32,
         even: false,
         target,
         ours: Box::new(move || {
@@ -362,7 +396,7 @@ fn agreement() -> Pair {
     }
 }
 
-fn all() -> [Pair; 11] {
+fn all() -> [Pair; 12] {
     let large = RoundParams::new(4, 256 << 10, 16).expect("the parameters are good");
     [
         partial(),
@@ -370,6 +404,7 @@ fn all() -> [Pair; 11] {
         finish(),
         tree(),
         client(),
+        envelope(),
         cover("seal cover, beside a message", PARAMS),
         cover("seal cover in large slots, beside a message", large),
         xors(),
