@@ -23,6 +23,8 @@ pub mod pasted;
 pub mod refusal;
 #[cfg(test)]
 mod schema;
+#[doc(hidden)]
+pub mod shell;
 pub mod untrusted;
 pub mod variable;
 

@@ -1,16 +1,15 @@
-//! Quoting for the shell commands that `zipnet` suggests to operators.
+//! Paths in the shell commands that `zipnet` suggests to operators.
 
 use std::path::Path;
 
+use zipnet_facts::shell;
+
 /// A path as one word of a shell command.
 pub(super) fn quoted(path: &Path) -> String {
-    format!("'{}'", path.display().to_string().replace('\'', "'\\''"))
+    shell::quoted(&path.to_string_lossy())
 }
 
 /// Like [`quoted`], but without quotes if the path needs none.
 pub(super) fn word(path: &Path) -> String {
-    let is_plain = |text: &&str| {
-        !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "./-_".contains(c))
-    };
-    path.to_str().filter(is_plain).map_or_else(|| quoted(path), str::to_owned)
+    shell::word(&path.to_string_lossy())
 }

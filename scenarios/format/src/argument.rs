@@ -1,6 +1,7 @@
 //! The types of verb arguments, and how each is read, written, drawn from the seed and described in the schema.
 
 use toml::de::DeValue;
+use toml_writer::{ToTomlValue as _, TomlStringBuilder};
 
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
@@ -14,22 +15,9 @@ use crate::words::{
     Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update, Word,
 };
 
-/// Quotes a TOML string. Control characters are escaped, so that every string that can be read can be written back.
+/// Quotes a TOML string, on one line.
 pub(crate) fn quoted(text: &str) -> String {
-    let mut out = String::from("\"");
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\t' => out.push_str("\\t"),
-            '\r' => out.push_str("\\r"),
-            c if c.is_control() => out.push_str(&format!("\\u{:04X}", u32::from(c))),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
-    out
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
 /// Reads a string, or reports an error.

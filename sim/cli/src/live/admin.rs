@@ -4,14 +4,16 @@
 
 use core::time::Duration;
 use std::fs::File;
-use std::io::{self, Read as _, Write as _};
+use std::io;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::{Path, PathBuf};
 
-use httparse::Status;
-
-use crate::stopwatch::Stopwatch;
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Bytes;
+use hyper::client::conn::http1::handshake;
+use hyper::{Method, Request};
+use hyper_util::rt::TokioIo;
 
 /// What a node answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,33 +33,29 @@ pub(super) fn ask(
     payload: Option<&[u8]>,
     patience: Duration,
 ) -> io::Result<Answer> {
-    let watch = Stopwatch::start();
-    let mut stream = connect(folder)?;
-    let late = || io::Error::from(io::ErrorKind::TimedOut);
-    let left = || patience.checked_sub(watch.elapsed()).filter(|left| !left.is_zero()).ok_or_else(late);
-    let (method, payload) = payload.map_or(("GET", &[][..]), |payload| ("POST", payload));
-    let head = format!(
-        "{method} {path} HTTP/1.1\r\nhost: zipnet\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        payload.len()
-    );
-    stream.set_write_timeout(Some(left()?))?;
-    stream.write_all(&[head.as_bytes(), payload].concat())?;
-    let mut bytes = Vec::new();
-    let mut chunk = [0; 16_384];
-    loop {
-        match stream.set_read_timeout(Some(left()?)) {
-            // macOS refuses options on a socket that its peer has closed. Reading from it does not block.
-            Err(reason) if reason.kind() == io::ErrorKind::InvalidInput => {}
-            set => set?,
-        }
-        match stream.read(&mut chunk) {
-            Ok(0) => break,
-            Ok(len) => bytes.extend_from_slice(chunk.get(..len).unwrap_or_default()),
-            Err(reason) if reason.kind() == io::ErrorKind::WouldBlock => return Err(late()),
-            Err(reason) => return Err(reason),
-        }
-    }
-    parse(&bytes).ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, "the answer is not HTTP"))
+    let request = Request::builder()
+        .method(if payload.is_some() { Method::POST } else { Method::GET })
+        .uri(path)
+        .header("host", "zipnet")
+        .body(Full::new(Bytes::copy_from_slice(payload.unwrap_or_default())))
+        .map_err(io::Error::other)?;
+    let stream = connect(folder)?;
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async { tokio::time::timeout(patience, exchange(stream, request)).await? })
+}
+
+async fn exchange(stream: UnixStream, request: Request<Full<Bytes>>) -> io::Result<Answer> {
+    stream.set_nonblocking(true)?;
+    let stream = TokioIo::new(tokio::net::UnixStream::from_std(stream)?);
+    let (mut sender, connection) = handshake(stream).await.map_err(io::Error::other)?;
+    // This task ends with the runtime.
+    drop(tokio::spawn(connection));
+
+    let response = sender.send_request(request).await.map_err(io::Error::other)?;
+    let status = response.status().as_u16();
+    let body = response.into_body().collect().await.map_err(io::Error::other)?.to_bytes();
+    Ok(Answer { status, body: String::from_utf8(body.into()).map_err(io::Error::other)? })
 }
 
 /// A socket path is limited to about 100 bytes, so it goes through the folder's file descriptor if the system has `/proc`.
@@ -69,40 +67,6 @@ fn connect(folder: &Path) -> io::Result<UnixStream> {
         io::Error::new(reason.kind(), format!("{} is too long for a socket without /proc", path.display()))
     })?;
     UnixStream::connect_addr(&address)
-}
-
-/// Parses a complete response. Returns `None` if it is truncated or malformed.
-fn parse(bytes: &[u8]) -> Option<Answer> {
-    let mut headers = [httparse::EMPTY_HEADER; 32];
-    let mut response = httparse::Response::new(&mut headers);
-    let Ok(Status::Complete(head_len)) = response.parse(bytes) else { return None };
-    let body = bytes.get(head_len..)?;
-    let header = |name: &str| {
-        str::from_utf8(response.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?.value)
-            .ok()
-    };
-    let body = if header("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case("chunked")) {
-        join_chunks(body)?
-    } else {
-        match header("content-length") {
-            Some(length) => body.get(..length.parse().ok()?)?.to_vec(),
-            None => body.to_vec(),
-        }
-    };
-    Some(Answer { status: response.code?, body: String::from_utf8(body).ok()? })
-}
-
-fn join_chunks(mut rest: &[u8]) -> Option<Vec<u8>> {
-    let mut body = Vec::new();
-    loop {
-        let Ok(Status::Complete((start, len))) = httparse::parse_chunk_size(rest) else { return None };
-        if len == 0 {
-            return Some(body);
-        }
-        let (chunk, after) = rest.get(start..)?.split_at_checked(usize::try_from(len).ok()?)?;
-        body.extend_from_slice(chunk);
-        rest = after.strip_prefix(b"\r\n")?;
-    }
 }
 
 /// The value of a metric in thousandths, summed over its labels. One that is not on the page has no label yet, and counts
@@ -131,22 +95,6 @@ mod tests {
     use std::os::unix::net::UnixListener;
 
     use super::*;
-
-    #[test]
-    fn an_answer_is_read_whole_or_not_at_all() {
-        let text = b"HTTP/1.1 409 Conflict\r\nContent-Length: 5\r\nconnection: close\r\n\r\nhello";
-        assert_eq!(parse(text), Some(Answer { status: 409, body: "hello".to_owned() }));
-        for len in 0..text.len() {
-            assert_eq!(parse(&text[..len]), None, "{len} bytes were read");
-        }
-    }
-
-    #[test]
-    fn chunks_are_put_together() {
-        let text = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n5\r\nhello\r\n6;x=y\r\n world\r\n0\r\n\r\n";
-        assert_eq!(parse(text).map(|answer| answer.body).as_deref(), Some("hello world"));
-        assert_eq!(parse(&text[..text.len() - 6]), None);
-    }
 
     #[test]
     fn a_metric_is_summed_over_its_labels() {

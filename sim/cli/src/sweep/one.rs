@@ -335,21 +335,7 @@ pub(crate) fn reproduce_live(scenario: &Path, seed: u64, extra: Extra, folders: 
 /// Quotes a path for the shell, so that no command takes it for an option.
 pub(crate) fn quoted_path(path: &Path) -> String {
     let path = path.display().to_string();
-    quoted(&if path.starts_with('-') { format!("./{path}") } else { path })
-}
-
-/// Quotes a word for the shell, on one line.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+=:,@".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else if word.contains(zipnet_facts::untrusted::is_hidden) {
-        let escaped =
-            |byte: u8| if plain(byte.into()) { char::from(byte).into() } else { format!("\\{byte:03o}") };
-        format!("$'{}'", word.bytes().map(escaped).collect::<String>())
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
+    zipnet_facts::shell::word(&if path.starts_with('-') { format!("./{path}") } else { path })
 }
 
 /// Reads the answer of a run that ended.
@@ -393,7 +379,6 @@ mod tests {
             reproduce(Path::new("mixed:a"), 7, Extra::default(), None),
             ".ci/releases run mixed:a --seed 7"
         );
-        assert_eq!(quoted("a\n'b"), r"$'a\012\047b'");
     }
 
     #[test]

@@ -579,7 +579,8 @@ impl<'o> Reporter<'o> {
 
 /// The command line of this process, quoted for the shell.
 fn command() -> String {
-    let arguments = std::env::args_os().skip(1).map(|argument| one::quoted(&argument.to_string_lossy()));
+    let arguments =
+        std::env::args_os().skip(1).map(|argument| zipnet_facts::shell::word(&argument.to_string_lossy()));
     ["zipnet-sim".to_owned()].into_iter().chain(arguments).collect::<Vec<_>>().join(" ")
 }
 

@@ -143,16 +143,18 @@ fn conditions(topology: &Topology, absent: usize) -> String {
 
 fn introduction(description: &Description, notes: &[String]) -> String {
     let title = quoted(&format!("Rehearsal of a change to {}", description.instance()));
-    let notes = String::from_iter(notes.iter().map(|note| format!("- {}\n", toml::escaped(note))));
+    let notes = String::from_iter(notes.iter().map(|note| format!("- {note}\n")));
+    let prose = toml::paragraphs(&format!(
+        "The planned steps run under mild faults. The leader and the aggregators then lose power, and a message must \
+         land.\n\n{notes}"
+    ));
+
     format!(
         r#"{HEADING}
 schema = 1
 title = {title}
 tags = ["rehearsal"]
-prose = """
-The planned steps run under mild faults. The leader and the aggregators then lose power, and a message must land.
-
-{notes}"""
+prose = {prose}
 
 [limits]
 time_limit = "24h"

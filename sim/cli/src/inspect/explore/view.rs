@@ -356,10 +356,7 @@ impl<'a> View<'a> {
 fn wrapped(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for line in text.lines() {
-        let letters: Vec<char> = printable(line).chars().collect();
-        lines.extend(
-            letters.chunks(width.max(1)).map(String::from_iter).chain(line.is_empty().then(String::new)),
-        );
+        lines.extend(textwrap::wrap(&printable(line), width.max(1)).into_iter().map(String::from));
     }
     lines
 }

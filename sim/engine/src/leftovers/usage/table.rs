@@ -1,5 +1,6 @@
 //! Lays out the table of what the nodes use.
 
+use textwrap::{Options, WordSplitter};
 use zipnet_reports_format::words::counted_len;
 
 /// A terminal has 80 columns, and a failure is indented by 8.
@@ -53,15 +54,8 @@ impl Table {
 
 /// Breaks a text at spaces, and within a word only if that is wider than the column.
 fn wrapped(text: &str, width: usize) -> Vec<String> {
-    let mut lines = Vec::<String>::new();
-    for word in text.split_whitespace() {
-        let letters = Vec::from_iter(word.chars());
-        match lines.last_mut() {
-            Some(line) if line.chars().count() + letters.len() < width => line.extend([" ", word]),
-            Some(_) | None => lines.extend(letters.chunks(width).map(String::from_iter)),
-        }
-    }
-    lines
+    let options = Options::new(width).word_splitter(WordSplitter::NoHyphenation);
+    textwrap::wrap(text, options).into_iter().map(String::from).collect()
 }
 
 #[cfg(test)]

@@ -317,7 +317,8 @@ fn table<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> String {
     )
 }
 
-/// TOML writes everything but tables and the character DEL as JSON does.
+/// TOML writes everything but tables and the character DEL as JSON does. A library's output could change with its version,
+/// and operators with different releases must get the same text.
 fn value(content: &Value) -> String {
     match content {
         Value::Object(fields) => table(fields.iter().map(|(key, content)| (key.as_str(), content.clone()))),

@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use toml_writer::{ToTomlValue as _, TomlStringBuilder};
+
 /// The longest duration that a scenario may state.
 const SPAN_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
@@ -26,10 +28,10 @@ pub(super) fn span(time: Duration) -> String {
 }
 
 pub(super) fn quoted(text: &str) -> String {
-    format!("\"{}\"", escaped(text))
+    TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
-pub(super) fn escaped(text: &str) -> String {
-    let is_special = |c: char| c.is_control() || matches!(c, '"' | '\\');
-    text.chars().map(|c| if is_special(c) { format!("\\u{:04x}", u32::from(c)) } else { c.into() }).collect()
+/// A string that keeps its line breaks.
+pub(super) fn paragraphs(text: &str) -> String {
+    TomlStringBuilder::new(text).as_ml_basic().to_toml_value()
 }
