@@ -16,7 +16,8 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 
-pub use self::member::{MemberStart, Notice, OperatorPins};
+pub(crate) use self::member::OperatorPins;
+pub use self::member::{MemberStart, Notice};
 pub use self::recovery::OpenGap;
 use self::recovery::Recovery;
 use crate::archives::Archives;

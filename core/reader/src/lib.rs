@@ -28,7 +28,8 @@ mod verification;
 mod writer;
 
 pub use self::bookmark::Bookmark;
-pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, MemberStart, Notice, OpenGap, OperatorPins, Settings};
+use self::catch_up::OperatorPins;
+pub use self::catch_up::{ARCHIVE_WAIT, CatchUp, MemberStart, Notice, OpenGap, Settings};
 pub use self::download::Downloader;
 pub use self::feed::Feed;
 pub use self::io::{Delivered, FetchError, Gap, Io, Item, Limits};

@@ -81,7 +81,9 @@ pub(crate) fn tunnel(bytes: &[u8]) -> Verdict {
 
 /// The packets before the end of the stream, or before its first malformed frame.
 fn read_packets(stream: &[u8], piece: usize) -> Vec<Bytes> {
-    let (mut codec, mut buffer, mut packets) = (codec(), BytesMut::new(), Vec::new());
+    let mut codec = codec();
+    let mut buffer = BytesMut::new();
+    let mut packets = Vec::new();
     for chunk in stream.chunks(piece) {
         buffer.extend_from_slice(chunk);
         loop {

@@ -133,7 +133,8 @@ pub async fn serve<L: Listener>(listener: L, pages: Router) {
 /// Like [`serve`], for a port that the node's links share. It passes their connections on.
 pub(crate) async fn serve_beside_links(listener: TcpListener, pages: Router, links: TcpAcceptor) {
     let serve_or_pass_on = |stream: TcpStream| {
-        let (pages, links) = (pages.clone(), links.clone());
+        let pages = pages.clone();
+        let links = links.clone();
         async move {
             let mut first = [0];
             let Ok(Ok(_)) = tokio::time::timeout(REQUEST_TIMEOUT, stream.peek(&mut first)).await else {

@@ -14,8 +14,7 @@ fn wait_for_participation(client: &Node) {
 fn a_reload_admits_and_removes_a_client_and_a_bad_file_keeps_the_list() {
     let mut instance = Instance::new(3, |_| {});
     let file = instance.folder().join("allowed-clients");
-    let id = |client: &Node| run("client", &["keys", "id"], &client.variables).stdout.trim().to_owned();
-    let ids: Vec<_> = instance.clients.iter().map(id).collect();
+    let ids: Vec<_> = instance.clients.iter().map(Node::printed_id).collect();
     for node in instance.nodes_mut().filter(|node| node.role != "client") {
         node.set("ZIPNET_ALLOWED_CLIENTS", file.display().to_string());
     }
@@ -62,8 +61,7 @@ fn a_reload_admits_and_removes_a_client_and_a_bad_file_keeps_the_list() {
 fn the_metrics_follow_the_operators_list_of_servers() {
     let mut instance = Instance::new(0, |_| {});
     let file = instance.folder().join("allowed-servers");
-    let id = |server: &Node| run("server", &["keys", "id"], &server.variables).stdout.trim().to_owned();
-    let ids: Vec<_> = instance.servers.iter().map(id).collect();
+    let ids: Vec<_> = instance.servers.iter().map(Node::printed_id).collect();
     fs::write(&file, ids.join("\n")).unwrap();
 
     let server = &mut instance.servers[0];

@@ -429,6 +429,11 @@ pub(crate) struct Node {
 }
 
 impl Node {
+    /// Its peer id, as its program prints it.
+    pub(crate) fn printed_id(&self) -> String {
+        run(self.role, &["keys", "id"], &self.variables).stdout.trim().to_owned()
+    }
+
     /// A further node of this role, with a name, an identity and a folder of its own.
     pub(crate) fn sibling(&self, name: &str) -> Self {
         let folder = self.folder.with_file_name(name);

@@ -15,8 +15,7 @@ use crate::support::{
 /// An instance whose clients pin its servers and have a participant floor.
 fn pinned(clients: usize, tune: fn(&mut Node)) -> Instance {
     let mut instance = Instance::new(clients, tune);
-    let id = |server: &Node| run("server", &["keys", "id"], &server.variables).stdout.trim().to_owned();
-    let pins = instance.servers.iter().map(id).collect::<Vec<_>>().join(",");
+    let pins = instance.servers.iter().map(Node::printed_id).collect::<Vec<_>>().join(",");
     for client in &mut instance.clients {
         client.variables.extend(variables([
             ("ZIPNET_SERVERS", &pins),

@@ -171,7 +171,7 @@ impl QuicLink {
 
     /// A link that only dials, and only through this proxy. It opens no port, and resolves no name.
     #[must_use]
-    pub fn through_proxy(identity: &Identity, proxy: Proxy, limits: Limits) -> Self {
+    pub(crate) fn through_proxy(identity: &Identity, proxy: Proxy, limits: Limits) -> Self {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
         Self::new(identity, Socket::Proxy(proxy), Address(nowhere.to_string()), limits)
     }
@@ -224,7 +224,7 @@ impl QuicLink {
     }
 
     /// Makes later dials use TCP while UDP fails.
-    pub fn fall_back_to_tcp(&self) {
+    pub(crate) fn fall_back_to_tcp(&self) {
         if let Some(udp) = self.udp() {
             udp.falls_back.store(true, Ordering::Relaxed);
         }

@@ -1,7 +1,7 @@
 //! The real world for a zipnet node of any role: what [`zipnet_node::world::World`] asks for, on tokio.
 //!
 //! This crate adds databases to [`zipnet_transport`], and re-exports that crate's modules. The simulator implements the
-//! same traits; nothing else differs between a simulated node and a real one.
+//! same traits. Its nodes also check more invariants, may have other tuning, and share the results of signature checks.
 //!
 //! - [`world`]: everything together, for one process.
 //! - [`ground`]: the resources that a node takes at startup.

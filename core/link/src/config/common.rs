@@ -65,7 +65,10 @@ impl Reader<'_> {
     }
 
     pub(super) fn proxy(&mut self) -> Option<Proxy> {
-        let url = self.text(PROXY).filter(|_| self.role == Role::Client)?;
+        let url = self.text(PROXY)?;
+        if self.role != Role::Client {
+            return None;
+        }
         url.parse().map_err(|mistake| self.errors.push(mistake)).ok()
     }
 

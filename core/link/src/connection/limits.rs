@@ -245,7 +245,7 @@ impl ConnectionLimits {
 
     /// Reclassifies peers that have become members or registered clients, which frees their previous capacity.
     /// Returns their connections.
-    pub fn promote_all(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) -> Vec<ConnectionId> {
+    pub(crate) fn promote_all(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) -> Vec<ConnectionId> {
         let mut promoted = Vec::new();
         let waiting: Vec<_> = self.strangers.iter().chain(&self.newcomers).copied().collect();
         for id in waiting {
@@ -262,7 +262,8 @@ impl ConnectionLimits {
         promoted
     }
 
-    /// Like [`Self::promote_all`], without a result.
+    /// Moves the connections of peers that have become registered out of the places for unregistered ones.
+    #[deprecated = "a node does this by itself"]
     pub fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) {
         self.promote_all(standing);
     }
@@ -577,10 +578,10 @@ mod tests {
         let mut inbound = Inbound::new(4);
         let first = inbound.open(ConnectionClass::Stranger).unwrap();
         assert_eq!(inbound.fill(ConnectionClass::Stranger), (3, Full::Strangers));
-        inbound.limits.promote(|_| ConnectionClass::Stranger);
+        inbound.limits.promote_all(|_| ConnectionClass::Stranger);
         assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
         let registered = inbound.limits.held[&first].peer;
-        inbound.limits.promote(|peer| {
+        inbound.limits.promote_all(|peer| {
             if *peer == registered { ConnectionClass::Client } else { ConnectionClass::Stranger }
         });
         inbound.open(ConnectionClass::Stranger).unwrap();

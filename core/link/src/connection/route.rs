@@ -91,7 +91,7 @@ impl Path {
     ///
     /// A header and its envelope take one round trip, TCP's slow start a second one, and a lost packet two more.
     #[must_use]
-    pub fn fold_deadline_needed(&self) -> Option<u128> {
+    pub(crate) fn fold_deadline_needed(&self) -> Option<u128> {
         const DEFAULT_SECONDS: u128 = 2;
         let seconds = (self.round_trip.as_millis() * 4).div_ceil(1_000);
         (seconds > DEFAULT_SECONDS).then_some(seconds)

@@ -68,10 +68,11 @@ impl<H: Host> Endpoint<H> {
             return None;
         }
         let relays = self.uplinks.iter().map(|uplink| uplink.peer);
-        let is_reader = matches!(self.config.part, Part::Reader(_));
-        let servers = self.links.peers(Role::Server).filter(|_| is_reader);
-        let mut peers = aggregator.into_iter().chain(relays).chain(servers);
-        peers.find_map(|peer| self.links.link(&peer))?.connection.path()
+        let mut peers = Vec::from_iter(aggregator.into_iter().chain(relays));
+        if matches!(self.config.part, Part::Reader(_)) {
+            peers.extend(self.links.peers(Role::Server));
+        }
+        peers.into_iter().find_map(|peer| self.links.link(&peer))?.connection.path()
     }
 
     /// The reasons for which peers that this node needs have refused it within the last minute.

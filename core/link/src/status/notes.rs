@@ -296,7 +296,8 @@ fn of_client(view: &ClientView, notes: &mut Notes) {
         notes.add("members-missing", &[], text);
     }
     let misses_rounds = view.attendance.left_out > 0 || !view.attendance.is_recently_included;
-    if let Some(path) = view.common.path.filter(|_| misses_rounds)
+    if misses_rounds
+        && let Some(path) = view.common.path
         && let Some(deadline) = path.fold_deadline_needed()
     {
         let text = format!(

@@ -16,7 +16,7 @@ use crate::trust::Trust;
 use crate::{Delivered, Io, Item};
 
 /// The servers that each operator names.
-pub type OperatorPins = BTreeMap<PeerId, BTreeSet<PeerId>>;
+pub(crate) type OperatorPins = BTreeMap<PeerId, BTreeSet<PeerId>>;
 
 /// What a member's [conversation](crate::conversation::Conversation::start) tells its catch-up.
 #[derive(Clone, Debug, Default)]

@@ -75,7 +75,7 @@ pub struct Arrival {
     pub after: Option<u64>,
     /// When `arrived` was found to be in the future. While it is, the entry's age counts from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub redated: Option<u64>,
+    pub(crate) redated: Option<u64>,
 }
 
 /// Identifies a confirmed record.

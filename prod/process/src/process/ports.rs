@@ -35,16 +35,20 @@ pub(super) async fn open(
     };
     let is_shared = listening.metrics_port == listening.udp_port;
 
-    let mut links = None;
-    if let Some(address) = udp.filter(|_| listens_on_tcp(config)) {
-        match link.listen_on_tcp(metrics.as_ref().filter(|_| is_shared)) {
-            Ok(acceptor) => links = Some(acceptor),
+    let mut shared_links = None;
+    if listens_on_tcp(config)
+        && let Some(address) = udp
+    {
+        let same_number = if is_shared { metrics.as_ref() } else { None };
+        match link.listen_on_tcp(same_number) {
+            Ok(acceptor) if is_shared => shared_links = Some(acceptor),
+            Ok(_) => {}
             Err(reason) => warn(no_tcp(address, &reason)),
         }
     }
 
     let pages = pages().with_state(observed);
-    match (metrics, links.filter(|_| is_shared)) {
+    match (metrics, shared_links) {
         (Some(metrics), Some(links)) => {
             drop(tokio::spawn(observation::serve_beside_links(metrics, pages, links)))
         }
