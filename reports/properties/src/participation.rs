@@ -6,8 +6,6 @@
 mod attendance;
 mod delays;
 
-use std::collections::BTreeSet;
-
 use litemap::LiteMap;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
@@ -38,8 +36,8 @@ pub(crate) struct ParticipationChecker {
     finished: LiteMap<LogId, Round>,
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
     repeating: LiteMap<PeerId, Round>,
-    /// The clients that an aggregator has reported for missing a repeat.
-    absentees: BTreeSet<PeerId>,
+    /// By client: how many more rounds it may miss because an aggregator has reported it for missing a repeat.
+    absentees: LiteMap<PeerId, u64>,
     attendance: Attendance,
     cases: u64,
 }
@@ -70,10 +68,13 @@ impl ParticipationChecker {
             let Some((_, missed)) = node.log.as_mut().filter(|(own, _)| *own == log) else { continue };
             self.cases += u64::from(is_well);
             *missed = if is_well { *missed + 1 } else { 0 };
-            if *missed
-                > grace::ROUNDS_MISSED_MAX
-                    + if self.absentees.contains(peer) { grace::ROUNDS_LEFT_OUT } else { 0 }
-            {
+            if *missed <= grace::ROUNDS_MISSED_MAX {
+                continue;
+            }
+
+            if let Some(excused) = self.absentees.get_mut(peer).filter(|excused| **excused > 0) {
+                *excused -= 1;
+            } else {
                 return Err(format!(
                     "{} is healthy, but the last {missed} rounds up to {round} were finalized without it",
                     node.name
@@ -116,7 +117,9 @@ impl Checker for ParticipationChecker {
             _ if cluster.has_health_changed() => node.since = now,
             Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
-                Fact::RepeatMissed { client, .. } => _ = self.absentees.insert(*client),
+                Fact::RepeatMissed { client, .. } => {
+                    _ = self.absentees.insert(*client, grace::ROUNDS_LEFT_OUT)
+                }
                 Fact::ClientsLeftOut { round, count, eligible } if !subject.liar => {
                     let most = left_out_max(*eligible as usize);
                     if *count as usize > most {
@@ -263,6 +266,15 @@ mod tests {
         assert_eq!(
             noticed.map(|rounds| rounds as u64),
             Some(grace::ROUNDS_MISSED_MAX + grace::ROUNDS_LEFT_OUT)
+        );
+
+        judge.fact("client-1", sealed(99)).expect("it takes part again");
+        let noticed =
+            (100..199).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
+        assert_eq!(
+            noticed.map(|rounds| rounds as u64),
+            Some(grace::ROUNDS_MISSED_MAX),
+            "the excuse is used up"
         );
     }
 
