@@ -1,5 +1,6 @@
 //! Judges the descriptions that other operators' nodes offer. None of them is trusted.
 
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::untrusted::escape;
 use zipnet_link::connection::offer::{Comparison, Offer};
 
@@ -7,6 +8,8 @@ use super::description::{Description, file};
 
 const NAME_LEN_MAX: usize = 80;
 const REASON_LEN_MAX: usize = 160;
+/// No removal is ever forgotten, so a flood of them would make the receiver's description too long to offer.
+const UNKNOWN_REMOVALS_MAX: usize = 10;
 
 /// Why a listed node may have said nothing over its present link.
 pub(crate) const NOT_LINKED: &str =
@@ -39,7 +42,7 @@ pub(crate) fn difference(own: &Description, name: &str, offer: &Offer, is_curren
     (!parts.is_empty()).then(|| parts.join("; "))
 }
 
-/// Parses a peer's text, and compares it with `own`. It refuses what no server's operator has written with `apply`.
+/// Parses a peer's text, and compares it with `own`. It refuses what could clutter `own` for good.
 pub(crate) fn examine(own: &Description, text: &str) -> Result<(Description, Comparison), String> {
     let theirs = Description::parse(text).map_err(brief)?;
     if !file::warnings(text).is_empty() || theirs.has_unknown_revision() {
@@ -47,6 +50,12 @@ pub(crate) fn examine(own: &Description, text: &str) -> Result<(Description, Com
     }
     if theirs.nodes.iter().any(|node| node.name.len() > NAME_LEN_MAX) {
         return Err(format!("a node's name has more than {NAME_LEN_MAX} characters"));
+    }
+
+    let is_unknown = |peer: &&PeerId| own.kind_of(**peer).is_none() && !own.removals.contains_key(peer);
+    let unknown = theirs.removals.keys().filter(is_unknown).count();
+    if unknown > UNKNOWN_REMOVALS_MAX {
+        return Err(format!("it removes {unknown} ids that were never listed here"));
     }
 
     let comparison = own.compare_peer(&theirs).map_err(brief)?;

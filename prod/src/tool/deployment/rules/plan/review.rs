@@ -16,10 +16,6 @@ const TURNOVER_DIVISOR: usize = 5;
 /// In a small group, it may admit and remove this many.
 const TURNOVER_MIN: usize = 2;
 
-/// One change may record the removal of this many ids that the receiver has never listed. No removal is forgotten, so a
-/// flood of them would make the description too long to offer.
-const UNKNOWN_REMOVALS_MAX: usize = 10;
-
 /// A copy is not this many changes ahead. A count at its maximum would win every later merge.
 const COUNT_STEP_MAX: u32 = 10_000;
 
@@ -69,15 +65,7 @@ pub(crate) fn risks(accepted: &Description, received: &Description, own: &BTreeS
         }
     }
     risks.extend(large_turnover(accepted, received));
-    risks.extend(unknown_removals(accepted, received));
     risks
-}
-
-fn unknown_removals(accepted: &Description, received: &Description) -> Option<Risk> {
-    let is_unknown =
-        |peer: &&PeerId| accepted.kind_of(**peer).is_none() && !accepted.removals.contains_key(peer);
-    let count = received.removals.keys().filter(is_unknown).count();
-    (count > UNKNOWN_REMOVALS_MAX).then_some(Risk::UnknownRemovals(count))
 }
 
 pub(crate) fn large_turnover(accepted: &Description, received: &Description) -> impl Iterator<Item = Risk> {

@@ -70,8 +70,6 @@ pub(crate) enum Risk {
     UnrecordedRemoval(Vec<String>),
     #[error("the description admits {} again, which was removed", short_ids(.0))]
     Readmission(Vec<PeerId>),
-    #[error("the description removes {0} ids that were never listed here, and no removal is ever forgotten")]
-    UnknownRemovals(usize),
     #[error("the description removes {0}, whose folder is here")]
     OwnNodeRemoved(String),
     #[error(
