@@ -127,8 +127,8 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
     };
     offer("revisions = [", "revisions = [['max_absent', 9000],");
     world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
-    offer("client_settings = {", "client_settings = { cadence = '1000',");
-    world.until_says("apply o1 --from server-1 --force --dry-run", "members' cadence: unset -> 1000");
+    offer("cadence = \"1\"", "cadence = '1000'");
+    world.until_says("apply o1 --from server-1 --force --dry-run", "members' cadence: 1 -> 1000");
     offer("removed = [", &format!("removed = [{{ id = '{}', changes = 2 }},", world.id("m0/client")));
     world.until_says("apply o1 --from server-1 --dry-run", "claims that");
     offer(
