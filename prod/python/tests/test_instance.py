@@ -29,7 +29,8 @@ async def test_a_published_message_is_read(config):
         [message] = [it for it in broadcast.messages if it.data == "grüße".encode()]
         assert message.padded == message.data.ljust(config.payload_bytes, b"\0")
         status = await publisher.status()
-        assert status.last_round >= sent.round and status.route == "udp"
+        assert status.last_round >= sent.round
+        assert status.route == "udp"
     with pytest.raises(zipnet.ClosedError):
         await publisher.send("late")
 
