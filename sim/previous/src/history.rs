@@ -24,7 +24,7 @@ impl old_link::control::Archive for Old<Arc<dyn Archive>> {
     }
 
     fn add_history(&self, history: &History) -> io::Result<()> {
-        let history = parse_history(&history_text(history)).expect("both releases read a history");
+        let history = parse_history(&history_text(history)).map_err(io::Error::other)?;
         self.0.add_history(&history)
     }
 
