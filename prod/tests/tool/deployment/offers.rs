@@ -108,6 +108,11 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
         ("members = [", &format!("members = [{sybils}"), "admits 3 clients at once"),
         ("removed = [", &format!("removed = [{strangers}"), "removes 11 ids that were never listed"),
+        (
+            "removed = [",
+            &format!("removed = [{{ id = '{}', name = '{}' }},", "11".repeat(32), "z".repeat(81)),
+            "has more than 80 characters",
+        ),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("revisions = [", "revisions = [['junk', 1],", "entries that this release does not know"),
         ("parameters = {", "parameters = { junk = 1,", "entries that this release does not know"),
@@ -129,6 +134,8 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
     world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
     offer("cadence = \"1\"", "cadence = '1000'");
     world.until_says("apply o1 --from server-1 --force --dry-run", "members' cadence: 1 -> 1000");
+    offer("revisions = [", "revisions = [['pending', 1],");
+    world.until_says("apply o1 --from server-1 --dry-run", "pending at first");
     offer("removed = [", &format!("removed = [{{ id = '{}', changes = 2 }},", world.id("m0/client")));
     world.until_says("apply o1 --from server-1 --dry-run", "claims that");
     offer(
@@ -154,6 +161,21 @@ fn an_offer_shows_its_statements_and_warns_of_a_server_that_none_names() {
     world.ok(&format!("descriptor sign --key ./k2 {successor} --sequence 9 --to ./replaced"));
     world.ok("descriptor publish ./replaced --descriptor ./o0/descriptor.json --force");
     world.until_says(dry_run, "was stolen");
+}
+
+#[test]
+fn an_offer_cannot_bring_back_a_server_whose_removal_is_unpublished() {
+    let world = on_loopback();
+    let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
+    let honest = Offer::parse(&world.read("o0/server/offer.toml")).unwrap();
+    let removed = world.id("o2/server");
+    world.must(0, "remove o2 server-3 --key k2 --force");
+    world.must(0, "apply o1 o2/deployment.toml --force");
+
+    let readmission = format!("removed = [{{ id = '{removed}', changes = 2 }},");
+    let text = honest.description.as_ref().unwrap().replace("removed = [", &readmission);
+    world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+    assert!(!world.until_says("apply o1 --from server-1 --force", "Only a file can add such a server"));
 }
 
 #[test]

@@ -48,7 +48,9 @@ pub(crate) fn examine(own: &Description, text: &str) -> Result<(Description, Com
     if !file::warnings(text).is_empty() || theirs.has_unknown_revision() {
         return Err("it has entries that this release does not know".to_owned());
     }
-    if theirs.nodes.iter().any(|node| node.name.len() > NAME_LEN_MAX) {
+    let removed_names = theirs.removals.values().filter_map(|removal| removal.name.as_ref());
+    let mut names = theirs.nodes.iter().map(|node| &node.name).chain(removed_names);
+    if names.any(|name| name.len() > NAME_LEN_MAX) {
         return Err(format!("a node's name has more than {NAME_LEN_MAX} characters"));
     }
 

@@ -201,7 +201,9 @@ impl Plan {
 
 fn unsigned_servers(before: &Description, after: &Description) -> Vec<Risk> {
     let pins = after.pins();
-    let is_signed = |peer: &PeerId| pins.contains(peer) || after.is_published(*peer);
+    // The published statement may still name a server that its operator has removed since.
+    let is_signed =
+        |peer: &PeerId| pins.contains(peer) || after.is_published(*peer) && !before.is_removed(*peer);
     let unsigned = after.beyond(before, Kind::Server).into_iter().filter(|it| !is_signed(it));
     unsigned.map(|it| Risk::UnsignedServer(after.name(it))).collect()
 }

@@ -138,12 +138,18 @@ pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<Stri
         }
         if after.is_removed(*peer) {
             let kind = before.kind_of(*peer).map_or("an id that is not listed here,", Kind::name);
-            lines.push(format!("removes {kind} {peer}"));
+            let name =
+                removal.name.as_ref().map(|name| format!(", under the name {name}")).unwrap_or_default();
+            lines.push(format!("removes {kind} {peer}{name}"));
         } else {
             lines.push(format!(
                 "claims that {peer} was removed and admitted again, which overrides a removal by anybody else"
             ));
         }
+    }
+
+    if after.revisions.contains_key(PENDING) && !before.revisions.contains_key(PENDING) {
+        lines.push("makes every member that you receive from now on pending at first".to_owned());
     }
 
     let changed = after.other_settings(before);
@@ -170,7 +176,8 @@ pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<Stri
         let address = node.address.as_deref().unwrap_or("no address");
         let replaced =
             node.replaces.map(|old| format!(", to replace {}", before.name(old))).unwrap_or_default();
-        lines.push(format!("adds {} at {address}{replaced}: {}", node.name, node.peer));
+        let operator = node.operator.map(|key| format!(", of operator {}", key.short())).unwrap_or_default();
+        lines.push(format!("adds {} at {address}{operator}{replaced}: {}", node.name, node.peer));
     }
 
     for node in before.nodes.iter().filter(|node| node.address.is_none()) {
@@ -200,10 +207,10 @@ fn contents(statement: &Statement, description: &Description) -> String {
     let servers = Vec::from_iter(servers.iter().map(|server| description.name(*server)));
     let addresses =
         addresses.iter().map(|(node, address)| format!("{} at {address:?}", description.name(*node)));
-    let ends = match ended_logs.len() {
-        0 => String::new(),
-        count => format!(", and declares {}", counted_len(count, "ended log")),
-    };
+    let mut ends = String::new();
+    for (log, (round, digest)) in ended_logs {
+        ends += &format!(", and ends log {} at {round} with the record {}", log.short(), digest.short());
+    }
     format!(
         "statement {sequence} of operator {}, with the servers [{}] and the addresses [{}]{ends}",
         statement.operator.short(),
