@@ -58,6 +58,9 @@ fn main() {
     }
     let counts = if named.is_empty() { vec![1000, 4000] } else { named };
     for clients in counts {
+        let most = zipnet_node::slots::STRANGERS_MAX as usize;
+        assert!(clients <= most, "at most {most} clients can connect before they are registered");
+
         let took = measure(clients, ROUNDS);
         let each = |time: Duration| time.as_nanos() / clients.max(1) as u128;
         let of = |part: Duration, whole: Duration| part.as_nanos() as f64 / whole.as_nanos().max(1) as f64;
