@@ -211,7 +211,7 @@ impl<'r, S: Site> Failures<'r, S> {
     pub(crate) async fn explain_stall(&self, summary: String, rule: &str) -> Stall {
         let mut detail = summary + &Note::lines(leftovers::unfinished(&self.survey()));
         let reports = causes::specific_reports(self.cluster).await;
-        let mut class = Class { causes: reports.causes.keys().cloned().collect(), ..Class::of(rule) };
+        let mut class = Class { causes: causes::distinctive(&reports.causes), ..Class::of(rule) };
 
         let survey = self.survey();
         detail += &differences(&survey, &reports.aggregators);

@@ -1,6 +1,6 @@
 //! The stall causes that the running nodes report, or that nodes logged earlier.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Refusal, variable};
@@ -31,6 +31,9 @@ const SYMPTOMS: [&str; 14] = [
     "not-registered",
     "too-few-envelopes",
 ];
+
+/// A node reports these in any stall of which it knows no cause, for example after a restart.
+const MISSING_EVIDENCE: [&str; 2] = ["awaiting-inclusion", "awaiting-round"];
 
 /// How the name of a refused connection begins. These causes are the most specific, and are listed first.
 const REFUSED: &str = "refused-";
@@ -103,6 +106,11 @@ pub(super) fn logged_between(observed: &ObservedState, from: Time, to: Time) -> 
         }
     }
     reports.causes
+}
+
+/// The causes that tell one failure from another.
+pub(super) fn distinctive(causes: &StallCauses) -> BTreeSet<String> {
+    causes.keys().filter(|name| !MISSING_EVIDENCE.contains(&name.as_str())).cloned().collect()
 }
 
 /// A line for each cause, the most specific first.
