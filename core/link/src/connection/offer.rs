@@ -57,6 +57,7 @@ pub struct PeerOffer {
     /// Whether that came over the present link. Otherwise, the peer may have another one by now.
     pub is_current: bool,
     /// Whether this is a server that none of this node's statements names.
+    #[serde(rename = "is_replaced")]
     pub is_unnamed: bool,
 }
 
