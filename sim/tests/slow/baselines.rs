@@ -1,7 +1,7 @@
 //! Baselines of several scenarios, each of which needs a sweep of its own.
 
 use crate::folder::{Folder, HEALTHY};
-use crate::support::{has, json_lines};
+use crate::support::{assert_says, has, json_lines};
 
 const FIVE: &str = "--seeds 5 --check-determinism 0";
 
@@ -28,5 +28,5 @@ fn a_baseline_entry_belongs_to_its_file() {
     let named = west.read("smoke.toml").replace("\"1s\"\n", "\"1s\"\nZIPNET_AGGREGATOR = \"aggregator-1\"\n");
     west.write("smoke.toml", named);
     let said = west.exits(&format!("run smoke.toml {FIVE} --baseline ../../base.jsonl"), 1);
-    has(&said.out, "  server logged warning ZIPNET_AGGREGATOR is not set the first: 0, before 3\n");
+    assert_says(&said.out, "server logged warning ZIPNET_AGGREGATOR is not set the first: 0, before 3");
 }
