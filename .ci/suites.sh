@@ -29,8 +29,8 @@ stage_sweeps() {
 }
 
 stage_runbooks() {
-  # What is made twice is also compared with a run in which no client writes.
-  sweep runbooks scenarios/runbooks --seeds 8 --check-determinism 0.2
+  # `sweeps` has seed 0. What is made twice is also compared with a run in which no client writes.
+  sweep runbooks scenarios/runbooks --seeds 1..7 --check-determinism 0.2
   sweep recommended {,coded:}scenarios/runbooks --send-as-join --seeds 1..3
   sweep coded scenarios/runbooks --layout coded --seeds 3
   sweep metered scenarios/runbooks scenarios/faults/metered-burst.toml --metered --send-as-join --seed 1
