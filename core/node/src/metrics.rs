@@ -292,8 +292,8 @@ impl Metrics {
                     self.add(VOTER_UNLISTED, whole_id(peer));
                 }
             }
-            Event::Spawning { .. }
-            | Event::Up { .. }
+            Event::Spawning { .. } => self.forget_earlier_run(),
+            Event::Up { .. }
             | Event::Booting { .. }
             | Event::Opened { .. }
             | Event::Finished { .. }
@@ -502,6 +502,16 @@ impl Metrics {
             | consensus::Event::SnapshotRefused { .. }
             | consensus::Event::SnapshotTaken { .. } => {}
         }
+    }
+
+    /// A server can restart within its process, and then reports no end of its links, stalls or evidence.
+    fn forget_earlier_run(&mut self) {
+        for gauge in [BONDS, STALL_CAUSE, EVIDENCE_ENDING] {
+            self.clear(gauge);
+        }
+
+        self.linked.clear();
+        self.count_roster();
     }
 
     /// Records a link's state. Only servers and the aggregator get their own series, because one would identify a
@@ -846,6 +856,16 @@ mod tests {
         for (name, value) in [(SERVERS, 5), (CLIENTS, 9), (ROSTER, 1), (ROSTER_LIVE, 1)] {
             assert_eq!(metrics.value(name, &[]), Some(value), "{name}");
         }
+    }
+
+    #[test]
+    fn a_restart_within_the_process_ends_the_links() {
+        let mut metrics = busy();
+        metrics.observe(Time(99 * SECOND), &Event::Spawning { role: Role::Server, peer: peer(1) });
+
+        assert_eq!(metrics.value(BONDS, &[("peer", "0202020202")]), Some(0));
+        assert_eq!(metrics.value(EVIDENCE_ENDING, &[("reason", "release-retired")]), Some(0));
+        assert_eq!(metrics.value(ROSTER_LIVE, &[]), Some(1));
     }
 
     #[test]

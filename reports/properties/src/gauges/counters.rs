@@ -157,6 +157,10 @@ impl Counters {
                 causes.iter().for_each(|stall| self.set(STALL_CAUSES, label("cause", &stall.cause), 1));
             }
             Fact::GoesOn => self.clear(STALL_CAUSES),
+            Fact::Spawning { .. } => {
+                self.clear(STALL_CAUSES);
+                self.clear("mosaik_groups_bonds");
+            }
             Fact::EntryApplied { index, .. }
             | Fact::MembersChanged { index, .. }
             | Fact::Restored { index, .. }
