@@ -29,7 +29,8 @@ const ROUNDS_KEPT: usize = 256;
 pub(super) struct FinishedRounds {
     /// Oldest first.
     rounds: VecDeque<FinishedRound>,
-    /// The last time at which a fault was active, a server started or ended, or a Byzantine node acted.
+    /// The last time at which a fault was active, a server started, ended or rejected evidence, or a Byzantine node
+    /// acted.
     disturbed_at: Time,
     /// The last round in each node's status, and when the status first had it.
     shown: LiteMap<usize, (Round, Time)>,
@@ -53,6 +54,8 @@ impl FinishedRounds {
             Seen::Tampers { .. } => true,
             // A record leaves the committee only once a leader has collected most of its signatures.
             Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => subject.role == Role::Server,
+            // A manifest can cut the leader off, as a partition would.
+            Seen::Fact(Fact::EvidenceRejected { .. }) => subject.role == Role::Server,
             _ => seen.is_fault_change(),
         };
         if is_disturbance || cluster.has_faulty_node() || subject.liar {
