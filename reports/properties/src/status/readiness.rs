@@ -123,9 +123,10 @@ fn check_round(reading: &Reading<'_>) -> Result<(), String> {
         return Err(format!("is ready because of {round}, but no round has finished"));
     };
 
-    // A fault can delay the news of a round, but the node must then count from when it got the news.
+    // A fault can delay the news of a round, but the node must then count from when it got the news. The fault may come
+    // first, because a leader's last message still reaches some followers after its crash.
     let mut known_at = newest.at.after(DELIVERY_MAX);
-    if finished.disturbed_at >= newest.at {
+    if finished.disturbed_at.after(DELIVERY_MAX) >= newest.at {
         known_at = known_at.max(shown_at);
     }
     if measured_age(reading, known_at) > age_max + SLACK {
