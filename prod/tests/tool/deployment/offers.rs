@@ -49,6 +49,13 @@ impl Folder {
         until_fits(wanted, || self.attempt(0, arguments), says).is_ok()
     }
 
+    /// Makes the first server offer its honest description with one replacement. It keeps its revision, so only the text
+    /// gives it away.
+    fn forge_offer(&self, honest: &Offer, old: &str, new: &str) {
+        let text = honest.description.as_ref().unwrap().replace(old, new);
+        self.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+    }
+
     /// Whether a command succeeds when the operator types this.
     fn succeeds_with(&self, arguments: &str, answer: &str) -> bool {
         let mut command = self.on_machine(0, arguments);
@@ -118,18 +125,13 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         ("parameters = {", "parameters = { junk = 1,", "entries that this release does not know"),
         ("schema = 2", "\u{1b}[2J", "failed to get the description of server-1"),
     ] {
-        // It keeps its revision, so only the text gives it away.
-        let text = honest.description.as_ref().unwrap().replace(old, new);
-        world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+        world.forge_offer(&honest, old, new);
         assert!(!world.until_says("apply o1 --from server-1 --yes", cause));
         assert_eq!(world.read("o1/deployment.toml"), before);
     }
     assert!(world.until_says("check o1", "server-1: offers an unusable description"));
 
-    let offer = |old: &str, new: &str| {
-        let text = honest.description.as_ref().unwrap().replace(old, new);
-        world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
-    };
+    let offer = |old: &str, new: &str| world.forge_offer(&honest, old, new);
     offer("revisions = [", "revisions = [['max_absent', 9000],");
     world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
     offer("cadence = \"1\"", "cadence = '1000'");
@@ -173,8 +175,7 @@ fn an_offer_cannot_bring_back_a_server_whose_removal_is_unpublished() {
     world.must(0, "apply o1 o2/deployment.toml --force");
 
     let readmission = format!("removed = [{{ id = '{removed}', changes = 2 }},");
-    let text = honest.description.as_ref().unwrap().replace("removed = [", &readmission);
-    world.edit("o0/server/offer.toml", |_| Offer::new(honest.revision, &text).text());
+    world.forge_offer(&honest, "removed = [", &readmission);
     assert!(!world.until_says("apply o1 --from server-1 --force", "Only a file can add such a server"));
 }
 
