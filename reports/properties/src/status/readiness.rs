@@ -32,6 +32,8 @@ pub(super) struct FinishedRounds {
     /// The last time at which a fault was active, a server started, ended or rejected evidence, or a Byzantine node
     /// acted.
     disturbed_at: Time,
+    /// The last time at which a server was killed or exited.
+    server_ended_at: Option<Time>,
     /// The last round in each node's status, and when the status first had it.
     shown: LiteMap<usize, (Round, Time)>,
 }
@@ -60,6 +62,9 @@ impl FinishedRounds {
         };
         if is_disturbance || cluster.has_faulty_node() || subject.liar {
             self.disturbed_at = now;
+        }
+        if subject.role == Role::Server && matches!(seen, Seen::Killed | Seen::Exited { .. }) {
+            self.server_ended_at = Some(now);
         }
 
         if let Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) = seen.fact() {
@@ -123,10 +128,12 @@ fn check_round(reading: &Reading<'_>) -> Result<(), String> {
         return Err(format!("is ready because of {round}, but no round has finished"));
     };
 
-    // A fault can delay the news of a round, but the node must then count from when it got the news. The fault may come
-    // first, because a leader's last message still reaches some followers after its crash.
+    // A leader's last message still reaches some followers after its end, and the others must await an election.
+    let has_lost_server = finished.server_ended_at.is_some_and(|at| at.after(DELIVERY_MAX) >= newest.at);
+
+    // A fault can delay the news of a round, but the node must then count from when it got the news.
     let mut known_at = newest.at.after(DELIVERY_MAX);
-    if finished.disturbed_at.after(DELIVERY_MAX) >= newest.at {
+    if finished.disturbed_at >= newest.at || has_lost_server {
         known_at = known_at.max(shown_at);
     }
     if measured_age(reading, known_at) > age_max + SLACK {
