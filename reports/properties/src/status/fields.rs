@@ -143,7 +143,10 @@ pub(super) fn check_quota(view: &View, own: &Process, newest: Round) -> Result<(
     let mut counted = view.refusals.get(&own.peer).cloned().unwrap_or_default();
     let recent = own.applied.refusals.iter().filter(|((server, _), at)| *server == own.peer && is_recent(at));
     counted.extend(recent.map(|((_, client), _)| client));
-    let knows_all = own.applied.first_round.is_some_and(|first| first == Round(1) || !is_recent(&first));
+
+    // A snapshot can hold a refusal from before the first round.
+    let has_seen_all = |first: Round| first == Round(1) && own.applied.has_whole_log || !is_recent(&first);
+    let knows_all = own.applied.first_round.is_some_and(has_seen_all);
     let truth = if knows_all { counted.len() } else { counted.len().max(view.quota_used) };
     same("the number of clients that count toward its quota", &view.quota_used, &truth)
 }

@@ -2,10 +2,10 @@
 //! only if it was in that round.
 
 use core::time::Duration;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{LogId, Role, Round};
+use zipnet_core::types::id::{LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
@@ -29,9 +29,11 @@ const ROUNDS_KEPT: usize = 256;
 pub(super) struct FinishedRounds {
     /// Oldest first.
     rounds: VecDeque<FinishedRound>,
-    /// The last time at which a fault was active, a server started, ended or rejected evidence, or a Byzantine node
-    /// acted.
+    /// The last time at which a fault was active, a server started, ended or rejected another's evidence, or a
+    /// Byzantine node acted.
     disturbed_at: Time,
+    /// Every server that has started.
+    servers: BTreeSet<PeerId>,
     /// The last time at which a server was killed or exited.
     server_ended_at: Option<Time>,
     /// The last round in each node's status, and when the status first had it.
@@ -52,18 +54,23 @@ impl FinishedRounds {
     }
 
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
+        let is_server = subject.role == Role::Server;
+        if is_server && seen.begins() {
+            self.servers.insert(subject.peer);
+        }
+
         let is_disturbance = match seen {
             Seen::Tampers { .. } => true,
             // A record leaves the committee only once a leader has collected most of its signatures.
-            Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => subject.role == Role::Server,
+            Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => is_server,
             // A manifest can cut the leader off, as a partition would.
-            Seen::Fact(Fact::EvidenceRejected { .. }) => subject.role == Role::Server,
+            Seen::Fact(Fact::EvidenceRejected { peer, .. }) => is_server && self.servers.contains(peer),
             _ => seen.is_fault_change(),
         };
         if is_disturbance || cluster.has_faulty_node() || subject.liar {
             self.disturbed_at = now;
         }
-        if subject.role == Role::Server && matches!(seen, Seen::Killed | Seen::Exited { .. }) {
+        if is_server && matches!(seen, Seen::Killed | Seen::Exited { .. }) {
             self.server_ended_at = Some(now);
         }
 

@@ -7,6 +7,7 @@ use zipnet_link::config::{Build, Config};
 use zipnet_link::status::{Attendance, Finalized, Relaying};
 
 use super::*;
+use crate::observation::Start;
 use crate::sample::{Judge, opened, peer, record, sealed, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -96,13 +97,45 @@ fn voters_are_not_outdated_if_the_leader_has_the_same() {
     }
 }
 
+fn opened_log(last_log: Option<u64>) -> Fact {
+    Fact::Opened { store: StoreId(1), last_log, term: 0 }
+}
+
+#[test]
+fn a_refusal_before_the_first_round_is_ruled_out_only_by_the_whole_log() {
+    for (last_log, has_refused, possible) in
+        [(None, false, [true, false]), (None, true, [false, true]), (Some(40), false, [true, true])]
+    {
+        let (mut judge, view) = started("server-1", &[]);
+        judge.fact("server-1", opened_log(last_log)).unwrap();
+        if has_refused {
+            judge
+                .fact("server-1", Fact::ClientRefused { client: peer("client-1"), server: view.me })
+                .unwrap();
+        }
+        judge.fact("server-1", Fact::Restored { index: 41, clients: 2, servers: Vec::new() }).unwrap();
+        judge.fact("server-1", opened(1, 1)).unwrap();
+
+        let own = &judge.property.processes[&subject("server-1").node];
+        let holds =
+            |quota_used| fields::check_quota(&View { quota_used, ..view.clone() }, own, Round(1)).is_ok();
+        assert_eq!([0, 1].map(holds), possible, "after {last_log:?}, with a refusal: {has_refused}");
+    }
+}
+
 #[test]
 fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
     for (newest, counted) in [(16, 1), (17, 0)] {
         let (mut judge, view) = started("server-1", &[]);
         let (client, server) = (peer("client-1"), view.me);
         let withdrawn = Fact::RefusalWithdrawn { client, server };
-        for fact in [opened(1, 1), Fact::ClientRefused { client, server }, withdrawn, opened(newest, 1)] {
+        for fact in [
+            opened_log(None),
+            opened(1, 1),
+            Fact::ClientRefused { client, server },
+            withdrawn,
+            opened(newest, 1),
+        ] {
             judge.fact("server-1", fact).unwrap();
         }
         let own = &judge.property.processes[&subject("server-1").node];
@@ -221,6 +254,46 @@ fn an_old_record_does_not_make_a_relay_ready() {
     view.finalized = Some(Finalized { round: Round(1), participants: 2, age: Duration::ZERO });
     claims_readiness(&mut judge, RELAY, &view, 10).unwrap();
     assert_violates(claims_readiness(&mut judge, RELAY, &view, 60), "the last round finished");
+}
+
+/// Whether a relay may be ready because of a round that finished a minute ago, and that it has only just learned of.
+fn may_count_late_news(judge: &mut Judge<StatusChecker>, view: View) -> bool {
+    let finalized = Some(Finalized { round: Round(1), participants: 2, age: Duration::ZERO });
+    claims_readiness(judge, RELAY, &View { finalized, ..view }, 70).is_ok()
+}
+
+#[test]
+fn late_news_counts_only_if_the_rejected_evidence_was_a_servers() {
+    for (rejected, is_excused) in [("server-2", true), ("client-1", false)] {
+        let (mut judge, view) = started(RELAY, &["aggregator"]);
+        judge.see(rejected, Seen::Started(Start::default())).unwrap();
+        judge.pass(8 * SECOND);
+        judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+
+        let rejection = Fact::EvidenceRejected {
+            peer: peer(rejected),
+            reason: "missing".into(),
+            have: String::new(),
+            need: String::new(),
+            remedy: String::new(),
+        };
+        judge.fact("server-1", rejection).unwrap();
+        assert_eq!(may_count_late_news(&mut judge, view), is_excused, "{rejected}");
+    }
+}
+
+#[test]
+fn late_news_counts_only_if_a_server_ended_just_before_the_round() {
+    for (ended, seconds_before, is_excused) in
+        [("server-2", 4, true), ("server-2", 6, false), ("client-1", 4, false)]
+    {
+        let (mut judge, view) = started(RELAY, &["aggregator"]);
+        judge.see(ended, Seen::Killed).unwrap();
+        judge.pass(seconds_before * SECOND);
+        judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+
+        assert_eq!(may_count_late_news(&mut judge, view), is_excused, "{ended}, {seconds_before} s before");
+    }
 }
 
 #[test]
