@@ -103,10 +103,6 @@ fn falling_back(number: u8) -> QuicLink {
     link
 }
 
-fn route(connection: &QuicConnection) -> Route {
-    connection.path().unwrap().route
-}
-
 async fn idle_stream(from: u8, to: &Address) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((Ipv4Addr::new(127, 0, 0, from), 0).into()).unwrap();
@@ -123,7 +119,7 @@ async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
     let address = only_tcp(&node, TcpLimits::new(1_024)).await;
     let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
     let accepted = node.accept().await.unwrap();
-    assert_eq!((route(&dialled), accepted.peer()), (Route::Tcp, peer(1)));
+    assert_eq!((dialled.route(), accepted.peer()), (Route::Tcp, peer(1)));
     assert_eq!(dialled.exporter(), accepted.exporter());
     assert_eq!(accepted.origin(), dialled.origin());
 
@@ -140,11 +136,22 @@ async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
 }
 
 #[tokio::test]
+async fn a_tunnel_without_messages_delivers_the_close_code() {
+    let (client, node) = (falling_back(1), link(2));
+    let address = only_tcp(&node, TcpLimits::new(1_024)).await;
+    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
+    let accepted = node.accept().await.unwrap();
+
+    dialled.close(9);
+    assert_eq!(accepted.receive().await, Err(LinkError::Closed(9)));
+}
+
+#[tokio::test]
 async fn udp_is_preferred_and_a_failure_names_both_routes() {
     let (client, node) = (falling_back(1), link(2));
     // Another test may have this port for TCP, which only leaves less to prefer.
     drop(node.listen_on_tcp(None));
-    assert_eq!(route(&client.dial(&node.address()).await.unwrap()), Route::Udp);
+    assert_eq!(client.dial(&node.address()).await.unwrap().route(), Route::Udp);
 
     let closed = Address("127.0.0.1:1".to_owned());
     assert!(client.dial(&closed).await.is_err());
@@ -228,7 +235,7 @@ async fn an_http_proxy_gets_the_name_and_its_failure_shows_no_password() {
         );
     }));
     let connection = client.dial(&Address("node.invalid:7".to_owned())).await.unwrap();
-    assert_eq!((connection.peer(), route(&connection)), (peer(2), Route::Proxy));
+    assert_eq!((connection.peer(), connection.route()), (peer(2), Route::Proxy));
 
     // The node answers directly, but the proxy is gone.
     assert!(client.dial(&node.address()).await.is_err());
