@@ -107,9 +107,14 @@ const fn by_hand() -> Option<(&'static str, XorPad)> {
     None
 }
 
+/// The fastest bare pad that this processor has, and the target that it sets for a partial.
+fn fastest_pad() -> (&'static str, XorPad) {
+    by_hand().unwrap_or(("<= 1.25 x keyed blake3 + Ctr64BE", Box::new(bare_pad)))
+}
+
 /// The reference for a partial, and its target.
 fn pads() -> (&'static str, Box<dyn FnMut()>) {
-    let (target, mut pad) = by_hand().unwrap_or(("<= 1.25 x keyed blake3 + Ctr64BE", Box::new(bare_pad)));
+    let (target, mut pad) = fastest_pad();
     let keys: Vec<[u8; 32]> =
         (0..CLIENTS).map(|number| *blake3::hash(&number.to_le_bytes()).as_bytes()).collect();
     let mut acc = vec![0; PARAMS.vector_bytes()];
@@ -184,7 +189,7 @@ fn envelope() -> Pair {
     let job =
         Job::Seal { header: Arc::new(header(servers.into())), epoch: bundle.epoch, payload, cover: false };
 
-    let mut pad = by_hand().map_or_else(|| Box::new(bare_pad) as XorPad, |(_, pad)| pad);
+    let (_, mut pad) = fastest_pad();
     let key = SigningKey::from_bytes(&[1; 32]);
     let mut acc = vec![0; PARAMS.vector_bytes()];
     Pair {
