@@ -20,7 +20,7 @@ use crate::tool::deployment::files::own_key::OWN_KEY;
 use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::receive;
+use crate::tool::deployment::rules::plan::{particulars, receive};
 use crate::{digits, flags, terminal};
 
 pub(crate) fn command() -> Command {
@@ -88,7 +88,7 @@ pub(crate) async fn run(
     if let Some(server) = matches.get_one::<String>("from") {
         let (description, whose) = offers::fetch(&deployment, server).await?;
         merge(&mut deployment, &description, &[], "the offer", matches)?;
-        for line in receive::particulars(&deployment.applied, &deployment.next) {
+        for line in particulars::lines(&deployment.applied, &deployment.next) {
             deployment.report.note("the offer", &terminal::one_line(&line));
         }
         origin = Some(whose);

@@ -14,6 +14,7 @@ pub(crate) mod nodes;
 pub(crate) mod operators;
 pub(crate) mod order;
 pub(crate) mod ownership;
+pub(crate) mod particulars;
 pub(crate) mod pauses;
 pub(crate) mod progress;
 pub(crate) mod protections;

@@ -1,14 +1,12 @@
 //! Continues from a description that another operator may have written.
 
-use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_node::descriptor::Descriptor;
-use zipnet_reports::words::counted_len;
 
 use super::agreement::{self, Change};
 use super::operators::turnover;
 use super::review::{self, Holder};
 use super::risk::Risk;
-use crate::tool::deployment::rules::description::{Description, PENDING};
+use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::words::{names, short_ids};
@@ -127,96 +125,6 @@ pub(crate) fn replace(
     }
     description.continue_removals(&earlier);
     Ok(Received { description, risks, notes })
-}
-
-/// What a plan abbreviates or leaves out, for an operator who has no file to read.
-pub(crate) fn particulars(before: &Description, after: &Description) -> Vec<String> {
-    let mut lines = Vec::new();
-    for (peer, removal) in &after.removals {
-        if before.removals.get(peer) == Some(removal) {
-            continue;
-        }
-        if after.is_removed(*peer) {
-            let kind = before.kind_of(*peer).map_or("an id that is not listed here,", Kind::name);
-            let name =
-                removal.name.as_ref().map(|name| format!(", under the name {name}")).unwrap_or_default();
-            lines.push(format!("removes {kind} {peer}{name}"));
-        } else {
-            lines.push(format!(
-                "claims that {peer} was removed and admitted again, which overrides a removal by anybody else"
-            ));
-        }
-    }
-
-    if after.revisions.contains_key(PENDING) && !before.revisions.contains_key(PENDING) {
-        lines.push("makes every member that you receive from now on pending at first".to_owned());
-    }
-
-    let changed = after.other_settings(before);
-    for (key, count) in &after.revisions {
-        let rise = count.saturating_sub(before.revisions.get(key).copied().unwrap_or(0));
-        if rise > u32::from(changed.contains(key) || key == PENDING) {
-            let changes = counted_len(rise as usize, "change");
-            lines.push(format!(
-                "claims {changes} of {key} that you have not seen, which override as many by anybody else"
-            ));
-        }
-    }
-
-    for node in &before.nodes {
-        if let Some(renamed) = after.node(node.peer).filter(|it| it.name != node.name) {
-            lines.push(format!(
-                "takes the name {} from the node that has it now, which becomes {}",
-                node.name, renamed.name
-            ));
-        }
-    }
-
-    for node in after.nodes.iter().filter(|node| before.node(node.peer).is_none()) {
-        let address = node.address.as_deref().unwrap_or("no address");
-        let replaced =
-            node.replaces.map(|old| format!(", to replace {}", before.name(old))).unwrap_or_default();
-        let operator = node.operator.map(|key| format!(", of operator {}", key.short())).unwrap_or_default();
-        lines.push(format!("adds {} at {address}{operator}{replaced}: {}", node.name, node.peer));
-    }
-
-    for node in before.nodes.iter().filter(|node| node.address.is_none()) {
-        if let Some(address) = after.node(node.peer).and_then(|it| it.address.as_ref()) {
-            lines.push(format!("gives {} the address {address}", node.name));
-        }
-    }
-
-    let published = &after.descriptor.operators;
-    for statement in published.statements() {
-        if before.descriptor.operators.get(&statement.operator) != Some(statement) {
-            lines.push(format!("publishes {}", contents(statement, after)));
-        }
-    }
-    for statement in after.planned.statements() {
-        let is_new = before.planned.get(&statement.operator) != Some(statement);
-        if is_new && published.get(&statement.operator) != Some(statement) {
-            lines.push(format!("has the unpublished {}", contents(statement, after)));
-        }
-    }
-    lines
-}
-
-/// An address is any text that its operator has signed, so it is quoted.
-fn contents(statement: &Statement, description: &Description) -> String {
-    let Declaration { sequence, servers, addresses, ended_logs, .. } = &statement.declares;
-    let servers = Vec::from_iter(servers.iter().map(|server| description.name(*server)));
-    let addresses =
-        addresses.iter().map(|(node, address)| format!("{} at {address:?}", description.name(*node)));
-    let mut ends = String::new();
-    for (log, (round, digest)) in ended_logs {
-        ends += &format!(", and ends log {} at {round} with the record {}", log.short(), digest.short());
-    }
-    format!(
-        "statement {sequence} of operator {}, with the servers [{}] and the addresses [{}]{ends}",
-        statement.operator.short(),
-        servers.join(", "),
-        Vec::from_iter(addresses).join(", "),
-    )
 }
 
 /// Takes a descriptor with another fingerprint. An operator can edit that file, but a member has been sent it.
