@@ -17,15 +17,15 @@ from typing import Any
 from . import COPY, WORK, Failure, digest, say, write
 from .build import BINARY, Build
 
-# Prints the arguments of each sweep instead of running it. One run of `large` costs as much as a suite, and
-# `sweeps` is a short version of the other stages.
+# Prints the arguments of each sweep instead of running it. Four stages are left out. One run of `large` costs as much as
+# a suite, `sweeps` is a short version of the others, `releases` needs another binary, and the runs of `steps` must fail.
 LIST_SWEEPS = """
 set -eu
 . "$1"
 simulator=true
 sweep() { printf '%q ' "${@:2}"; echo; }
 for stage in $(compgen -A function stage_); do
-  case $stage in stage_large | stage_sweeps) ;; *) "$stage" ;; esac
+  case $stage in stage_large | stage_sweeps | stage_releases | stage_steps) ;; *) "$stage" ;; esac
 done
 """
 # A mutant may allocate without end.

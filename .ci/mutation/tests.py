@@ -254,4 +254,8 @@ class Repository(Quiet):
         outcomes = coverage.outcomes_of(found)
         branches = [outcome for outcome in outcomes if outcome.slot.outcome != "entered"]
         self.assertEqual(coverage.compare(branches, listed + exceptions + exempt)[1], [])
-        self.assertTrue(suites.sweeps_of(ROOT / ".ci/suites.sh", ROOT))
+
+    def test_the_instrumented_simulator_can_run_the_real_suites(self) -> None:
+        words = {word for sweep in suites.sweeps_of(ROOT / ".ci/suites.sh", ROOT) for word in sweep}
+        self.assertIn("--seeds", words)
+        self.assertEqual(words & {"--releases", "--mutate"}, set())
