@@ -111,3 +111,41 @@ fn ranges(sorted: impl IntoIterator<Item = (LogId, Round)>) -> Vec<Gap> {
     }
     ranges
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Digest;
+
+    use super::*;
+
+    const OLD: LogId = LogId([1; 32]);
+    const CURRENT: LogId = LogId([2; 32]);
+    const NEXT: LogId = LogId([3; 32]);
+
+    fn position(log: LogId, round: u64) -> Position {
+        Position::new(log, Round(round), Digest::default())
+    }
+
+    #[test]
+    fn too_many_provisional_rounds_are_given_up_together() {
+        let mut bookmark = Bookmark::default();
+        (2..5_000).for_each(|round| bookmark.wait_for(CURRENT, Round(round)));
+
+        assert_eq!(bookmark.confirm(position(CURRENT, 1)), Some((PROVISIONAL_MAX, Round(2))));
+        assert_eq!(bookmark.provisional(), None);
+    }
+
+    #[test]
+    fn a_restart_passes_the_provisional_rounds_of_an_earlier_log_but_not_of_a_later_one() {
+        let mut bookmark = Bookmark::default();
+        bookmark.confirm(position(OLD, 1));
+        for (log, round) in [(OLD, 2), (OLD, 3), (CURRENT, 1)] {
+            bookmark.wait_for(log, Round(round));
+        }
+        bookmark.confirm(position(CURRENT, 2));
+        bookmark.wait_for(NEXT, Round(1));
+
+        let gap = |log, from, oldest| Gap { log, from: Round(from), oldest: Round(oldest) };
+        assert_eq!(bookmark.passed(), [gap(OLD, 2, 4), gap(CURRENT, 1, 2)]);
+    }
+}

@@ -31,6 +31,7 @@ use crate::trust::Trust;
 
 mod conversation;
 mod damage;
+mod download;
 mod filling;
 mod member;
 mod node_archive;
@@ -55,15 +56,22 @@ fn history(log: u8, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<Delivere
 }
 
 fn records_of(log: LogId, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<Delivered> {
+    signed_by_rosters(log, rounds.into_iter().map(|(round, server)| (round, vec![server])))
+}
+
+fn signed_by_rosters(log: LogId, rounds: impl IntoIterator<Item = (u64, Vec<u8>)>) -> Vec<Delivered> {
     let (params, header, mut previous) = (params(), Digest([2; 32]), Digest::default());
-    let next = |(round, server)| {
-        let (key, broadcast) = (key(server), vec![0; params.vector_bytes()]);
+    let next = |(round, roster): (u64, Vec<u8>)| {
+        let mut keys = Vec::from_iter(roster.into_iter().map(key));
+        keys.sort_by_key(Identity::peer);
+
+        let broadcast = vec![0; params.vector_bytes()];
         let signed = SignedRecord::new(Arc::new(Record {
             log,
             round: Round(round),
             header,
             participants: Bitmap::from_ones(1, [0]).unwrap(),
-            servers: vec![key.peer()],
+            servers: keys.iter().map(Identity::peer).collect(),
             messages: message_tree(&params, &header, &broadcast),
             broadcast,
             previous,
@@ -73,7 +81,7 @@ fn records_of(log: LogId, rounds: impl IntoIterator<Item = (u64, u8)>) -> Vec<De
             chain: header,
         }));
         let mut note = Box::new(signed.note());
-        note.signatures.push((key.peer(), note.checkpoint.sign(&key)));
+        note.signatures = keys.iter().map(|key| (key.peer(), note.checkpoint.sign(key))).collect();
         previous = signed.digest;
         Delivered { record: signed.record, digest: signed.digest, confirmed: true, note, params }
     };
@@ -256,7 +264,11 @@ fn statement(server: u8, ends: &[&Delivered]) -> Statement {
 }
 
 fn operators(ends: &[&Delivered]) -> Operators {
-    Operators::new(Instance::new(INSTANCE).unwrap(), vec![statement(PINNED, ends)], None, &Strict).unwrap()
+    operators_of(vec![statement(PINNED, ends)])
+}
+
+fn operators_of(statements: Vec<Statement>) -> Operators {
+    Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap()
 }
 
 /// Adds the one operator's history, with a server and a last round of log 1 for each term.
@@ -546,7 +558,7 @@ fn a_log_has_not_ended_until_all_operators_name_its_end() {
     let [one, other] = [1, 2].map(|log| pinned(log, [1]).remove(0));
     let ended_logs = |end: &Delivered| {
         let statements = vec![statement(PINNED, &[&one]), statement(3, &[end]).declares.sign(&key(101))];
-        let operators = Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap();
+        let operators = operators_of(statements);
         Trust { operators: Some(operators), ..Trust::default() }.ended_logs()
     };
     assert_eq!(ended_logs(&one), [one.record.log]);
@@ -557,7 +569,7 @@ fn a_log_has_not_ended_until_all_operators_name_its_end() {
 fn one_operator_cannot_reopen_an_ended_log() {
     let [old, live] = [1, 2].map(|log| pinned(log, [1]).remove(0));
     let statements = vec![statement(PINNED, &[&old]), statement(PINNED, &[]).declares.sign(&key(101))];
-    let operators = Operators::new(Instance::new(INSTANCE).unwrap(), statements, None, &Strict).unwrap();
+    let operators = operators_of(statements);
     let mut world = World::new([]);
     assert_eq!(world.read_under(&operators, &[live.position()], &[&old]), "");
     assert!(world.warnings.contains("which has ended; its records are ignored"), "{}", world.warnings);

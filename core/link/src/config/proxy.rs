@@ -121,6 +121,7 @@ mod tests {
             "socks5://me:secret@127.0.0.1",
             "socks5://me:secret@127.0.0.1:0",
             "socks5://me:secret%ff@127.0.0.1:9050",
+            &format!("socks5://me:{}@127.0.0.1:9050", "secret".repeat(43)),
             " ",
         ] {
             let error = url.parse::<Proxy>().unwrap_err().to_string();

@@ -156,9 +156,13 @@ mod tests {
 
         let saved = format!("\u{feff}{}", offer.text().replace('\n', "\r\n"));
         assert_eq!(Offer::parse(&saved).map(|it| it.revision), Ok(offer.revision));
-        for text in
-            ["", "schema = 1\n", &offer.text().replace("offer 1", "offer 12"), "# zipnet offer 1 7 ab\n"]
-        {
+        for text in [
+            "",
+            "schema = 1\n",
+            &offer.text().replace("offer 1", "offer 12"),
+            &offer.text().replace(" 7 ", " x "),
+            "# zipnet offer 1 7 ab\n",
+        ] {
             assert_eq!(Offer::parse(text), Err(NotAnOffer), "{text}");
         }
     }
@@ -168,6 +172,14 @@ mod tests {
         let longest = "x".repeat(DESCRIPTION_LEN_MAX);
         assert!(Offer::new(revision(1, 1), &longest).description.is_some());
         assert_eq!(Offer::new(revision(1, 1), &(longest + "x")).description, None);
+    }
+
+    #[test]
+    fn a_peers_long_description_exceeds_the_limits() {
+        for (len, is_allowed) in [(DESCRIPTION_LEN_MAX, true), (DESCRIPTION_LEN_MAX + 1, false)] {
+            let offer = Offer { description: Some("x".repeat(len)), ..Offer::new(revision(1, 1), "") };
+            assert_eq!(offer.within_limits(), is_allowed);
+        }
     }
 
     #[test]

@@ -182,3 +182,50 @@ impl<H: Host> Endpoint<H> {
         view
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Digest;
+
+    use super::*;
+    use crate::connection::offer::Revision;
+    use crate::sample::peer;
+
+    #[test]
+    fn only_an_aggregator_still_hears_a_replaced_server() {
+        let only = |number| BTreeMap::from([(peer(number), Role::Server)]);
+
+        for (own_role, is_heard) in [(Role::Aggregator, true), (Role::Server, false)] {
+            let mut offers = Offers::default();
+            offers.set_listed(only(1), own_role);
+            offers.set_listed(only(2), own_role);
+            assert_eq!(offers.accepts(&peer(1), Role::Server), is_heard);
+        }
+    }
+
+    #[test]
+    fn a_server_that_is_listed_again_does_not_count_as_replaced() {
+        let mut offers = Offers::default();
+        for numbers in [&[1, 2][..], &[2], &[1, 2]] {
+            offers.set_listed(
+                numbers.iter().map(|number| (peer(*number), Role::Server)).collect(),
+                Role::Aggregator,
+            );
+        }
+
+        assert_eq!(offers.replaced, BTreeSet::new());
+    }
+
+    #[test]
+    fn an_offer_is_repeated_but_its_withdrawal_is_not() {
+        let later = Time(0).after(REPEAT_INTERVAL);
+        let offer = Offer::new(Revision { changes: 1, digest: Digest::default() }, "");
+
+        let mut offers = Offers::default();
+        for (own, is_repeated) in [(Some(offer), true), (None, false)] {
+            offers.set_own(own);
+            let sent = Some(Sent { edition: offers.edition, at: Time(0) });
+            assert_eq!(offers.is_due(LinkOffers { sent, ..LinkOffers::default() }, later), is_repeated);
+        }
+    }
+}

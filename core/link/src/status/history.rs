@@ -76,3 +76,16 @@ fn first_few(items: &[String]) -> String {
     let named = named.join(", ");
     if others.is_empty() { named } else { format!("{named} and {} more", others.len()) }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_file_is_named() {
+        let status = HistoryStatus { damaged_files: vec!["file 3".to_owned()], ..HistoryStatus::default() };
+        let warnings = status.warnings();
+
+        assert!(matches!(&warnings[..], [only] if only.contains("damage in file 3")), "{warnings:?}");
+    }
+}

@@ -73,3 +73,25 @@ impl Standing {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use zipnet_core::types::id::Role;
+
+    use super::*;
+    use crate::sample::peer;
+
+    #[test]
+    fn a_linked_client_counts_as_refused_only_if_a_peer_has_refused_its_own_evidence() {
+        let mut view = View::lonely("acme", peer(1), Role::Client);
+        view.aggregator = Some(peer(9));
+        view.linked.insert(peer(9));
+        view.enrolled = true;
+        view.uptime = core::time::Duration::from_secs(60);
+        view.unfit_for.insert(peer(2));
+        assert_eq!(Standing::of(&view), Standing::Unable);
+
+        view.attendance.refusals.extend([Refusal::Attestation]);
+        assert_eq!(Standing::of(&view), Standing::Refused(Refusal::Attestation));
+    }
+}

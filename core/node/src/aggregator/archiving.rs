@@ -153,7 +153,9 @@ impl Archiving {
 mod tests {
     use std::sync::Arc;
 
+    use zipnet_core::crypto::key::{Identity, NodeSecret};
     use zipnet_core::crypto::tree::Tree;
+    use zipnet_core::signatures::history::Term;
     use zipnet_core::types::bitmap::Bitmap;
     use zipnet_core::wire::message::Record;
 
@@ -172,6 +174,46 @@ mod tests {
         };
 
         assert_eq!(Vec::from_iter((0..20).filter(asks_at)), [0, 1, 2, 3, 4, 8, 12, 16]);
+    }
+
+    #[test]
+    fn a_position_in_another_log_says_nothing_about_the_gap_before_the_first_record() {
+        let fifth = unsigned(Round(5), Digest([4; 32]));
+
+        for (log, from) in [(fifth.record.log, Round(3)), (LogId([2; 32]), Round(1))] {
+            let mut archiving = Archiving::new(Some((log, Round(2))));
+            assert_eq!(archiving.next_request(Time(0), &[&fifth]), Some((from, 0)));
+        }
+    }
+
+    #[test]
+    fn the_last_batch_repeats_a_write_that_has_not_finished() {
+        let first = unsigned(Round(1), Digest::default());
+        let second = unsigned(Round(2), first.digest);
+
+        for (has_finished, unstored) in [(false, 2), (true, 1)] {
+            let mut archiving = Archiving::default();
+            archiving.next_batch(Time(0), &[&first, &second]).unwrap();
+            if has_finished {
+                archiving.finish(Time(0), false);
+            }
+            assert_eq!(archiving.last_batch(&[&first, &second]).0.len(), unstored);
+        }
+    }
+
+    #[test]
+    fn a_replayed_history_does_not_displace_a_queued_one() {
+        let operator = Identity::from_secret(&NodeSecret::from_bytes([1; 32]));
+        let term = Term { servers: [peer(1)].into(), until: [(LogId([1; 32]), Round(5))].into() };
+        let history = |terms| {
+            History::sign("acme".to_owned(), (1..=terms).map(|it| (it, term.clone())).collect(), &operator)
+        };
+
+        let mut archiving = Archiving::default();
+        for terms in [1, 2, 1] {
+            archiving.offer(history(terms));
+        }
+        assert_eq!(archiving.last_batch(&[]).1, [history(2)]);
     }
 
     fn unsigned(round: Round, previous: Digest) -> SignedRecord {

@@ -183,6 +183,9 @@ impl Pass {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::layout::params::RoundParams;
+    use zipnet_core::types::id::LogId;
+
     use super::*;
     use crate::sample::peer;
 
@@ -215,6 +218,35 @@ mod tests {
             let next = filling.begin(at(chunks_max * chunk_ms), |_| true);
             assert!(matches!(next, Some(FillStep::Download(from, _)) if from == peer(2)), "{next:?}");
         }
+    }
+
+    #[test]
+    fn a_peer_that_is_no_longer_listed_is_not_asked_again() {
+        let mut filling = with_peers(&[1]);
+        filling.begin(at(0), |_| true).unwrap();
+        filling.set_peers(at(0), &BTreeSet::new());
+        filling.fail(at(0));
+
+        assert!(filling.begin(at(60_000), |_| true).is_none());
+    }
+
+    #[test]
+    fn readers_wait_only_for_files_and_only_for_a_while() {
+        let mut filling = with_peers(&[1]);
+        filling.begin(at(0), |_| true).unwrap();
+        assert!(!filling.keeps_readers_waiting(at(0)));
+
+        let file = WantedFile {
+            name: String::new(),
+            bytes_max: 1,
+            log: LogId([1; 32]),
+            number: 0,
+            params: RoundParams::DEFAULT,
+            next_log: None,
+            age: Duration::ZERO,
+        };
+        filling.planned(vec![file]).unwrap();
+        assert_eq!([29_999, 30_000].map(|millis| filling.keeps_readers_waiting(at(millis))), [true, false]);
     }
 
     fn at(millis: u64) -> Time {

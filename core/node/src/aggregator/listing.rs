@@ -51,4 +51,13 @@ mod tests {
             Chunk::Unavailable
         ));
     }
+
+    #[test]
+    fn a_long_listing_is_served_in_chunks() {
+        let listing = Listing::new(b"abc".to_vec(), Time(0));
+        let read = |offset| listing.read(Time(0), &Range { name: LISTING.to_owned(), offset, len: 2 });
+
+        assert_eq!(read(0), Chunk::Content { bytes: "ab".into(), is_last: false });
+        assert_eq!(read(2), Chunk::Content { bytes: "c".into(), is_last: true });
+    }
 }

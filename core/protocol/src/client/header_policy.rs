@@ -177,7 +177,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Checks that the round is above all sealed ones, and that its envelope can be tracked and sent.
-    fn validate_seal(&self, header: &Header, recipient: &PeerId) -> Result<(), Refused> {
+    pub(super) fn validate_seal(&self, header: &Header, recipient: &PeerId) -> Result<(), Refused> {
         let sealed = self.sealed.get(&header.log).copied().unwrap_or_default();
         if header.round <= sealed && self.checks.enforce(Check::SealOnce) {
             return Err(Refused::AlreadyPromised);

@@ -111,3 +111,14 @@ fn every_flaw_of_a_client_is_noticed() {
         assert!(said.contains(flaw), "{said} instead of {flaw}");
     }
 }
+
+#[test]
+fn no_round_of_a_log_is_sealed_twice() {
+    let client = sealing();
+    let mut header = Header::clone(&client.current.as_ref().unwrap().header);
+    let aggregator = header.aggregator;
+    assert_eq!(client.validate_seal(&header, &aggregator), Err(Refused::AlreadyPromised));
+
+    header.round = header.round.next();
+    assert_eq!(client.validate_seal(&header, &aggregator), Ok(()));
+}

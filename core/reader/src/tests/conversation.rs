@@ -3,6 +3,10 @@ use zipnet_core::layout::slot::{pad_payload, write_slot};
 use super::*;
 use crate::conversation::{Conversation, Journal, Kind, Moment, Write};
 
+mod dates;
+mod journal;
+mod marks;
+
 const DAY: u64 = 86_400;
 const WEEK: Duration = Duration::from_secs(7 * DAY);
 const TODAY: u64 = 20_000 * DAY;

@@ -7,6 +7,9 @@ use zipnet_link::status::HistoryStatus;
 use super::*;
 use crate::layout::{FileSize, INDEX, SEALED, damaged_name, file_name};
 
+mod disks;
+mod peers;
+
 const DAY: Duration = Duration::from_secs(86_400);
 const PERIOD_DAYS: u32 = 7;
 const LOG: LogId = LogId([1; 32]);
@@ -151,6 +154,10 @@ fn a_history_leaves_a_reserve_and_recovers_its_records() {
     assert_eq!(own.ranges(), [[1, 30]]);
 }
 
+fn signed(records: &[Delivered]) -> Vec<SignedRecord> {
+    records.iter().map(|it| Entry::new(&it.record, &it.note).open(&params(), &Strict).unwrap()).collect()
+}
+
 struct Node {
     disk: Disk,
     archive: NodeArchive,
@@ -178,15 +185,16 @@ impl Node {
     }
 
     fn add(&self, records: &[Delivered]) {
-        let signed =
-            records.iter().map(|it| Entry::new(&it.record, &it.note).open(&params(), &Strict).unwrap());
-        self.archive.add(&Vec::from_iter(signed)).unwrap();
+        self.archive.add(&signed(records)).unwrap();
+    }
+
+    fn listing(&self) -> String {
+        String::from_utf8(self.archive.sweep().unwrap().listing.unwrap()).unwrap()
     }
 
     /// Runs one pass, and returns the number of downloaded files.
     fn fill_from(&self, peer: &Self) -> usize {
-        let listing = peer.archive.sweep().unwrap().listing.unwrap();
-        let plan = self.archive.plan_fill(&listing, None).unwrap();
+        let plan = self.archive.plan_fill(peer.listing().as_bytes(), None).unwrap();
         for file in plan.files.iter().rev() {
             let range = Range { name: file.name.clone(), offset: 0, len: u32::MAX };
             let Chunk::Content { bytes, .. } = peer.archive.read(&range).unwrap() else { panic!("{file:?}") };

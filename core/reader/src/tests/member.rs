@@ -12,6 +12,15 @@ fn a_newcomer_begins_with_the_oldest_record_without_a_gap() {
 }
 
 #[test]
+fn only_a_newcomer_fetches_the_earlier_rounds_of_the_live_log() {
+    let log = pinned(1, 1..=2);
+    let mut world = World::new([archive(&log)]);
+
+    assert_eq!(read(&mut world, newcomer(), &operators(&[]), &[], &log[1]), "StartsAt Trusts r1 r2");
+    assert_eq!(read(&mut world, MemberStart::default(), &operators(&[]), &[], &log[1]), "Trusts r2");
+}
+
+#[test]
 fn a_newcomer_needs_no_history_but_is_told_of_an_unavailable_one() {
     let log = pinned(1, 1..=2);
     let mut world = World::new([Files::new()]);
@@ -49,6 +58,31 @@ fn former_operators_count_until_the_current_ones_confirm_a_record() {
 }
 
 #[test]
+fn an_operator_that_has_entered_need_not_have_signed_the_earlier_rounds() {
+    let log =
+        signed_by_rosters(LogId([1; 32]), [(1, vec![PINNED]), (2, vec![PINNED]), (3, vec![PINNED, ENTERED])]);
+    let both = operators_of(vec![statement(PINNED, &[]), statement(ENTERED, &[]).declares.sign(&key(101))]);
+    let mut world = World::new([archive(&log)]);
+
+    assert_eq!(read(&mut world, trusting(100, PINNED), &both, &[log[0].position()], &log[2]), "r2 Trusts r3");
+}
+
+#[test]
+fn a_former_operators_history_confirms_the_rounds_of_its_earlier_server() {
+    let log = history(1, [(1, RETIRED), (2, RETIRED), (3, PINNED)]);
+    let successor = operators_of(vec![statement(PINNED, &[]).declares.sign(&key(101))]);
+
+    for (last_round, expected) in [(2, "r2 Trusts r3"), (1, "r2? Trusts r3")] {
+        let mut world = World::new([archive(&log)]);
+        add_history(&mut world.archives[0], &key(100), &[(RETIRED, last_round)]);
+        assert_eq!(
+            read(&mut world, trusting(100, ENTERED), &successor, &[log[0].position()], &log[2]),
+            expected
+        );
+    }
+}
+
+#[test]
 fn former_operators_confirm_nothing_outside_the_verified_chain() {
     let (old, new) = (history(1, [(1, RETIRED), (2, RETIRED)]), pinned(2, 1..=1));
     let mut world = World::new([archive(old.iter().chain(&new))]);
@@ -79,6 +113,24 @@ fn a_gap_is_fetched_as_far_as_the_history_has_it_by_then() {
         let mut world = World::new([history]);
         assert_eq!(read(&mut world, start.clone(), &operators(&[]), &[log[5].position()], &log[6]), expected);
     }
+}
+
+#[test]
+fn only_the_newest_32_gaps_are_tried_again() {
+    let log = pinned(1, 1..=42);
+    let gap_of = |missing: &Delivered| OpenGap {
+        rounds: Gap {
+            log: missing.record.log,
+            from: missing.record.round,
+            oldest: missing.record.round.next(),
+        },
+        last: missing.digest,
+    };
+    let start = MemberStart { gaps: log[..40].iter().map(gap_of).collect(), ..trusting(100, PINNED) };
+
+    let mut world = World::new([archive(&log[..9])]);
+    let stream = read(&mut world, start, &operators(&[]), &[log[40].position()], &log[41]);
+    assert_eq!((stream.matches("GapTried").count(), stream.matches("Recovered").count()), (32, 1));
 }
 
 #[test]
