@@ -4,6 +4,7 @@
 
 mod divergence;
 mod freezes;
+mod replays;
 mod votes;
 
 use std::collections::BTreeSet;
@@ -16,6 +17,7 @@ use zipnet_facts::{Fact, Refusal};
 
 use self::divergence::Divergence;
 use self::freezes::Freezes;
+use self::replays::Replays;
 use self::votes::Votes;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
@@ -59,6 +61,7 @@ pub(crate) struct BlameChecker {
     pending_until: LiteMap<PeerId, Time>,
     divergence: Divergence,
     freezes: Freezes,
+    replays: Replays,
     votes: Votes,
     cases: u64,
 }
@@ -82,6 +85,7 @@ impl BlameChecker {
             && self.pending_until.get(peer).is_some_and(|until| now.since(*until) < grace::BLAME);
         let is_explained = is_wrong_pin
             || may_withhold
+            || cause == "declines" && self.replays.has_misled(&subject.peer)
             || cluster.is_peer_faulty(peer)
             || self.mismatched.contains(&(subject.peer, *peer));
         match cluster.recovered_for(peer, now).filter(|_| !is_explained) {
@@ -110,6 +114,9 @@ impl Checker for BlameChecker {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         if cluster.is_simulated() && !subject.liar {
             self.freezes.see(now, subject, seen, cluster)?;
+        }
+        if cluster.is_simulated() {
+            self.replays.see(now, subject, seen);
         }
         let is_hindered = cluster.was_faulty_within(subject.node, grace::INPUT_BACKLOG, now);
         let is_checked = cluster.is_simulated() && !subject.liar && !is_hindered;
@@ -243,6 +250,27 @@ mod tests {
         }
         judge.fact("server-1", stalled("no-quorum", "server-2")).expect_err("it cannot know yet");
         judge.fact("server-1", stalled("resuming", "server-1")).expect("that is the cause");
+    }
+
+    #[test]
+    fn a_declined_header_excuses_a_client_only_if_it_was_a_replay() {
+        for (is_replaying, declined, is_excused) in [(true, 1, true), (true, 2, false), (false, 1, false)] {
+            let mut judge = judge(Duration::ZERO);
+            if is_replaying {
+                judge.see("aggregator", Seen::Repeats).unwrap();
+            }
+            judge.fact("server-1", opened(1, 1)).unwrap();
+            judge.pass(grace::BLAME);
+            judge.fact("server-1", opened(2, 1)).unwrap();
+
+            let untrusted = Fact::HeaderUntrusted { round: Round(declined), reason: Refused::PinMissing };
+            judge.fact("client-1", untrusted).unwrap();
+            assert_eq!(
+                judge.fact("client-1", stalled("declines", "server-2")).is_ok(),
+                is_excused,
+                "r{declined}"
+            );
+        }
     }
 
     #[test]
