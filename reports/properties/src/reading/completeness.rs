@@ -47,6 +47,8 @@ struct NodeState {
     index: usize,
     peer: PeerId,
     duty: Duty,
+    /// Whether it runs another release, which need not exchange histories.
+    is_opaque: bool,
     /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
     owed: BTreeSet<Place>,
     /// How many rounds a history keeps, if records expire within the run.
@@ -133,8 +135,9 @@ impl Completeness {
     fn follow_node(&mut self, subject: &Subject, seen: Seen<'_>) {
         let node = self.node_mut(subject.node);
         match seen {
-            Seen::Started(_) => {
+            Seen::Started(start) => {
                 node.peer = subject.peer;
+                node.is_opaque = start.is_opaque;
                 node.duty = match subject.role {
                     Role::Server => Duty::Server(Vec::new()),
                     Role::Aggregator => Duty::Aggregator,
@@ -203,6 +206,7 @@ impl Completeness {
         let listed = lists.min_by_key(Vec::len).unwrap_or_default();
         let exchanges = |node: &NodeState| {
             node.duty == Duty::History
+                && !node.is_opaque
                 && listed.contains(&node.peer)
                 && cluster.is_healthy_for(node.index, grace::HISTORY_EXCHANGE, now)
         };

@@ -1,4 +1,5 @@
 use super::*;
+use crate::Start;
 use crate::sample::{configured, opened, peer, record, subject};
 
 const WAIT: Duration = Duration::from_secs(45);
@@ -31,6 +32,17 @@ fn a_new_standby_must_get_the_earlier_records() {
     run.rounds(10);
     assert!(!run.history_may_lack("aggregator-2", 3));
     assert!(!run.member_may_skip(3..4));
+}
+
+#[test]
+fn a_standby_of_another_release_need_not_get_the_earlier_records() {
+    let mut run = Run::new();
+    run.rounds(20);
+    run.start_as("aggregator-2", Start { is_opaque: true, ..Start::default() });
+    run.rounds(12);
+
+    assert!(run.history_may_lack("aggregator-2", 3));
+    assert!(!run.history_may_lack("aggregator", 3));
 }
 
 #[test]
@@ -108,6 +120,10 @@ impl Run {
     }
 
     fn start(&mut self, name: &str) {
+        self.start_as(name, Start::default());
+    }
+
+    fn start_as(&mut self, name: &str, start: Start) {
         let mut config = configured(subject(name).role);
         if let Part::Server(part) = &mut config.part {
             part.aggregator = Some(peer("aggregator"));
@@ -115,7 +131,7 @@ impl Run {
         } else if let Part::Aggregator(part) = &mut config.part {
             part.history = Some(Duration::MAX);
         }
-        self.see(name, Seen::Started(crate::Start::default()));
+        self.see(name, Seen::Started(start));
         self.see(name, Seen::Configured(&config));
     }
 
