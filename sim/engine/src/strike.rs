@@ -221,7 +221,8 @@ fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenar
     // Until then it is needed: only a healthy server itself can announce its leave.
     let has_announced = leaving.as_ref().is_some_and(|(_, announced, _)| *announced < case.step);
     let stays_down = leaves && has_announced && trouble.ends();
-    let end = leaving.filter(|_| stays_down).map_or(case.step, |(.., to)| to);
+    let stopped = leaving.map_or(case.step, |(.., to)| to);
+    let end = if stays_down { stopped } else { case.step };
     let during = whole.steps.iter().skip(case.step).take(end + 1 - case.step);
     let fault = Fault {
         id: ID.to_owned(),
@@ -240,10 +241,18 @@ fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenar
     for struck in case.step..=end {
         allow_unannounced_stop(&mut scenario.steps[struck..], case.victim.role);
     }
+    // A server that restarts just after its announcement may have been removed already, and then exits with 77.
+    if leaves && trouble.ends() {
+        scenario.steps[stopped].checks.retain(|check| !is_about_exit(&check.verb));
+    }
     if stays_down {
         part(&mut scenario.steps, end);
     }
     scenario
+}
+
+const fn is_about_exit(check: &Check) -> bool {
+    matches!(check, Check::ExitCode { .. } | Check::AnnouncedDeparture { .. })
 }
 
 /// If the first of these steps stops a server, the fault may keep its departure from reaching a majority. The others then wait
@@ -390,7 +399,7 @@ fn up_in(scenario: &Scenario, place: usize) -> Vec<NodeRef> {
 /// The server that is leaving in a step, with the step in which it announces that, and the one in which it is stopped.
 fn leaving(scenario: &Scenario, step: usize) -> Option<(NodeRef, usize, usize)> {
     let acts = |from: usize| {
-        let steps = scenario.steps.iter().enumerate().skip(from);
+        let steps = scenario.steps.iter().enumerate().skip(from).filter(|(_, step)| scenario.executes(step));
         steps.flat_map(|(place, step)| step.acts.iter().map(move |act| (place, &act.verb)))
     };
     let leave = |(announced, act): (usize, &Do)| {
