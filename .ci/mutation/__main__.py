@@ -64,9 +64,11 @@ def check_score(built: Build, options: argparse.Namespace, pool: ThreadPoolExecu
 def check_coverage(built: Build, options: argparse.Namespace, pool: ThreadPoolExecutor) -> list[str]:
     unsimulated = coverage.places(coverage.UNSIMULATED.read_text().splitlines())
     guarantees = coverage.read_guarantees(coverage.GUARANTEES.read_text())
+    tested = {slot for target in units.prepare(pool) for slot in target.slots}
     sweeps = suites.record_all(built, options.suites.resolve(), pool, options.reuse)
     runs = [run for sweep in sweeps for run in sweep.runs]
-    errors = coverage.functions(built.sites, runs, unsimulated) + coverage.decisions(built.sites, runs, *guarantees)
+    errors = coverage.functions(built.sites, runs, unsimulated)
+    errors += coverage.decisions(built.sites, runs, guarantees, tested)
     return failed(sweeps) + errors
 
 

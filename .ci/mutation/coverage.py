@@ -1,8 +1,8 @@
 """Checks which functions the suites enter, and how often they take each outcome of a decision with a guarantee."""
 
 import tomllib
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Set
+from dataclasses import dataclass, field
 
 from . import ROOT, Failure, say
 from .sites import Site, Slot
@@ -45,6 +45,18 @@ class Outcome:
         return sum(run.slots & bit != 0 for run in runs)
 
 
+@dataclass
+class Guarantees:
+    """The content of guarantees.toml."""
+
+    listed: list[Place]
+    exceptions: list[Place] = field(default_factory=list)
+    # The modules in which only the listed decisions count.
+    exempt: list[Place] = field(default_factory=list)
+    # The modules in which a unit test may take an outcome instead of the runs.
+    unit_tested: list[Place] = field(default_factory=list)
+
+
 def outcomes_of(sites: list[Site]) -> list[Outcome]:
     return [Outcome(site, slot, n) for site in sites for n, slot in enumerate(site.slots, site.first) if slot.outcome]
 
@@ -55,8 +67,11 @@ def places(lines: list[str]) -> list[Place]:
     return [Place(path, function) for path, *functions in rows for function in functions or [""]]
 
 
-def read_guarantees(text: str) -> tuple[list[Place], list[Place], list[Place]]:
-    """The listed decisions, the exceptions among outcomes, and the modules whose other decisions do not count."""
+def modules(by_folder: dict[str, str]) -> list[Place]:
+    return [Place(f"{folder}/{name}.rs") for folder, names in by_folder.items() for name in names.split()]
+
+
+def read_guarantees(text: str) -> Guarantees:
     table = tomllib.loads(text)
     exceptions = []
     for entry in table.get("exception", []):
@@ -64,8 +79,8 @@ def read_guarantees(text: str) -> tuple[list[Place], list[Place], list[Place]]:
             optional = "`function`, `code`, `whole` and `outcome`"
             raise Failure(f"an exception has `path` and `reason`, and may have {optional}: {entry}")
         exceptions.append(Place(**entry))
-    exempt = [Place(f"{folder}/{name}.rs") for folder, names in table["exempt"].items() for name in names.split()]
-    return places([line for lines in table["decisions"].values() for line in lines]), exceptions, exempt
+    listed = places([line for lines in table["decisions"].values() for line in lines])
+    return Guarantees(listed, exceptions, modules(table["exempt"]), modules(table.get("unit-tested", {})))
 
 
 def functions(sites: list[Site], runs: list[Run], exceptions: list[Place]) -> list[str]:
@@ -78,28 +93,33 @@ def functions(sites: list[Site], runs: list[Run], exceptions: list[Place]) -> li
     return errors + [f"needless exception in {UNSIMULATED.name}: {place}" for place in needless]
 
 
-def decisions(
-    sites: list[Site], runs: list[Run], listed: list[Place], exceptions: list[Place], exempt: Sequence[Place] = ()
-) -> list[str]:
-    """The errors about decisions. A run with a planted defect is meant to fail, so it does not count."""
-    runs = [run for run in runs if not run.has_defect]
+def decisions(sites: list[Site], runs: list[Run], guarantees: Guarantees, tested: Set[int] = frozenset()) -> list[str]:
+    """The errors about decisions. `tested` has the slots that the unit tests set."""
     branches = [outcome for outcome in outcomes_of(sites) if outcome.slot.outcome != "entered"]
-    others, empty = compare(branches, listed)
-    exempt_files = {place.path for place in exempt}
+    others, empty = compare(branches, guarantees.listed)
+    exempt_files = {place.path for place in guarantees.exempt}
     skipped = {outcome.number for outcome in others if outcome.site.file in exempt_files}
     wanted = [outcome for outcome in branches if outcome.number not in skipped]
+
+    # A run with a planted defect is meant to fail, so it does not count.
+    runs = [run for run in runs if not run.has_defect]
     rare = [outcome for outcome in wanted if outcome.runs(runs) < RUNS_MIN]
-    unexcused, needless = compare(rare, exceptions)
+    tested_files = {place.path for place in guarantees.unit_tested}
+    untested = [outcome for outcome in rare if outcome.number not in tested or outcome.site.file not in tested_files]
+    unexcused, needless = compare(untested, guarantees.exceptions)
+    needless += compare(rare, guarantees.unit_tested)[1]
     say(
         f"{len(wanted) - len(rare)} of {len(wanted)} outcomes of decisions with a guarantee are taken in at least "
-        f"{RUNS_MIN} runs, and {len(rare) - len(unexcused)} others are exceptions"
+        f"{RUNS_MIN} runs. Unit tests take {len(rare) - len(untested)} others, and "
+        f"{len(untested) - len(unexcused)} are exceptions"
     )
+
     errors = [
         f"{it.site.file}:{it.site.line} {it.site.function}: `{it.site.code}` is {it.slot.outcome} in "
-        f"{it.runs(runs)} of the runs"
+        f"{it.runs(runs)} of the runs" + " and in no unit test" * (it.number not in tested)
         for it in unexcused
     ]
-    errors += [f"no decision is at {place}" for place in empty + compare(others, list(exempt))[1]]
+    errors += [f"no decision is at {place}" for place in empty + compare(others, guarantees.exempt)[1]]
     return errors + [f"needless exception in {GUARANTEES.name}: {place}" for place in needless]
 
 

@@ -5,6 +5,7 @@ extern crate std;
 use core::cmp::Ordering;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicUsize};
+use std::io::Write as _;
 
 /// Which slots this process has set. The size is fixed, so that other probes do not change this crate.
 pub static SLOTS: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
@@ -15,7 +16,19 @@ const UNSET: usize = usize::MAX - 1;
 /// Sets a slot.
 #[inline(always)]
 pub fn hit(slot: usize) {
+    if !SLOTS[slot].load(Relaxed) {
+        set(slot);
+    }
+}
+
+/// A test binary has no `main` of its own that could save [`SLOTS`], so it adds each new one to a file.
+#[cold]
+fn set(slot: usize) {
     SLOTS[slot].store(true, Relaxed);
+    if let Some(path) = std::env::var_os("SLOTS_FILE") {
+        let mut file = std::fs::File::options().append(true).open(path).expect("the file exists");
+        file.write_all(std::format!("{slot}\n").as_bytes()).expect("the file is writable");
+    }
 }
 
 /// Whether the mutant of a slot is switched on.

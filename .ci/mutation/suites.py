@@ -17,8 +17,8 @@ from typing import Any
 from . import COPY, WORK, Failure, digest, say, write
 from .build import BINARY, Build
 
-# Prints the arguments of each sweep instead of running it. Four stages are left out. One run of `large` costs as much as
-# a suite, `sweeps` is a short version of the others, `releases` needs another binary, and the runs of `steps` must fail.
+# Prints the arguments of each sweep instead of running it. One run of `large` costs as much as a suite, `sweeps` is a
+# short version of the other stages, `releases` needs another binary, and the runs of `steps` must fail.
 LIST_SWEEPS = """
 set -eu
 . "$1"

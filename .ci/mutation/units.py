@@ -1,13 +1,14 @@
-"""Builds the tests of the mutated crates, those in `src` and in `tests`, and runs them with a mutant."""
+"""Builds the tests of the mutated crates, those in `src` and in `tests`, and runs them with or without a mutant."""
 
 import os
 import re
 import signal
 import subprocess
+import tempfile
 import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import COPY, FOLDERS, Failure, digest, say
@@ -29,39 +30,44 @@ class Target:
     folder: Path
     # Elapsed time, not CPU time, because a mutant can make a test wait forever.
     timeout_s: float = 3600
+    # The slots that its tests set without a mutant.
+    slots: set[int] = field(default_factory=set)
 
     @property
     def identity(self) -> str:
         return digest(self.binary.read_bytes())
 
     def calibrate(self) -> None:
-        """Checks that the tests pass without a mutant, and sets the timeout from how long they take."""
+        """Checks that the tests pass without a mutant, and notes their slots and how long they take."""
         start = time.monotonic()
-        self.must_pass([])
+        with tempfile.NamedTemporaryFile("r") as file:
+            self.must_pass([], {"SLOTS_FILE": file.name})
+            self.slots = {int(line) for line in file}
         self.timeout_s = 60 + 5 * (time.monotonic() - start)
 
     def find(self, slot: int) -> str:
         """What fails twice with the mutant, and passes without it. Empty if nothing does."""
-        names, ending = self.run(slot, [])
+        mutant = {"MUTANT_SLOT": str(slot)}
+        names, ending = self.run([], mutant)
         # A hang or a crash names no test, so all are repeated.
         candidates = [(name, ["--exact", name]) for name in names] or [(ending, [])]
         for failure, arguments in candidates:
-            if failure and self.run(slot, arguments)[1]:
-                self.must_pass(arguments)
+            if failure and self.run(arguments, mutant)[1]:
+                self.must_pass(arguments, {})
                 return failure
         return ""
 
-    def must_pass(self, arguments: list[str]) -> None:
-        names, ending = self.run(None, arguments)
+    def must_pass(self, arguments: list[str], variables: dict[str, str]) -> None:
+        names, ending = self.run(arguments, variables)
         if ending:
             raise Failure(f"this fails without a mutant: {self.command} ({', '.join(names) or ending})")
 
-    def run(self, slot: int | None, arguments: list[str]) -> tuple[list[str], str]:
+    def run(self, arguments: list[str], variables: dict[str, str]) -> tuple[list[str], str]:
         """The failed tests, and how the process failed. Both are empty if it passed."""
         if STOPPING.is_set():
             raise KeyboardInterrupt
         command = ["prlimit", f"--as={MEMORY_MAX}", "--core=0", str(self.binary), "--test-threads=4", *arguments]
-        env = {"PATH": os.environ["PATH"], **PROPTEST} | ({} if slot is None else {"MUTANT_SLOT": str(slot)})
+        env = {"PATH": os.environ["PATH"], **PROPTEST, **variables}
         try:
             done = subprocess.run(command, cwd=self.folder, env=env, capture_output=True, timeout=self.timeout_s)
         except subprocess.TimeoutExpired as expired:
