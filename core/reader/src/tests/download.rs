@@ -22,19 +22,19 @@ fn a_failed_download_names_its_cause() {
         ("other", endless(1), "it is too slow"),
         ("other", None, "the node has stopped"),
     ] {
-        assert_eq!(fetch(name, answer.as_ref()).unwrap_err().to_string(), cause);
+        assert_eq!(failure(name, answer.as_ref()).to_string(), cause);
     }
 }
 
-/// Fetches a file through a node that gives this answer to every request after a second, or none.
-fn fetch(name: &str, answer: Option<&Chunk>) -> Result<Vec<u8>, FetchError> {
+/// How a download fails through a node that gives this answer to every request after a second, or none.
+fn failure(name: &str, answer: Option<&Chunk>) -> FetchError {
     let (handle, mut controls) = control();
     let mut downloader = Downloader::new(handle);
     let mut fetching = pin!(downloader.fetch(name, LIMITS));
 
     loop {
         if let Some(result) = fetching.as_mut().now_or_never() {
-            return result;
+            return result.unwrap_err();
         }
 
         let Some(Some(Control::Download { reply, .. })) = controls.requests().next().now_or_never() else {
