@@ -244,9 +244,7 @@ fn troubled(whole: &Scenario, case: &Case, trouble: Trouble, gap: u64) -> Scenar
     // A server that restarts just after its announcement may have been removed already, and then exits with 77.
     if leaves && trouble.ends() {
         scenario.steps[stopped].checks.retain(|check| !is_about_exit(&check.verb));
-    }
-    if stays_down {
-        part(&mut scenario.steps, end);
+        part(&mut scenario.steps, stopped);
     }
     scenario
 }
