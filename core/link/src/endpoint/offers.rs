@@ -191,6 +191,10 @@ mod tests {
     use crate::connection::offer::Revision;
     use crate::sample::peer;
 
+    fn offer() -> Offer {
+        Offer::new(Revision { changes: 1, digest: Digest::default() }, "")
+    }
+
     #[test]
     fn only_an_aggregator_still_hears_a_replaced_server() {
         let only = |number| BTreeMap::from([(peer(number), Role::Server)]);
@@ -198,8 +202,13 @@ mod tests {
         for (own_role, is_heard) in [(Role::Aggregator, true), (Role::Server, false)] {
             let mut offers = Offers::default();
             offers.set_listed(only(1), own_role);
+            offers.received.insert(peer(1), offer());
             offers.set_listed(only(2), own_role);
+            offers.received.insert(peer(2), offer());
+            offers.set_listed(only(2), own_role);
+
             assert_eq!(offers.accepts(&peer(1), Role::Server), is_heard);
+            assert_eq!([1, 2].map(|number| offers.received.contains_key(&peer(number))), [is_heard, true]);
         }
     }
 
@@ -219,10 +228,9 @@ mod tests {
     #[test]
     fn an_offer_is_repeated_but_its_withdrawal_is_not() {
         let later = Time(0).after(REPEAT_INTERVAL);
-        let offer = Offer::new(Revision { changes: 1, digest: Digest::default() }, "");
 
         let mut offers = Offers::default();
-        for (own, is_repeated) in [(Some(offer), true), (None, false)] {
+        for (own, is_repeated) in [(Some(offer()), true), (None, false)] {
             offers.set_own(own);
             let sent = Some(Sent { edition: offers.edition, at: Time(0) });
             assert_eq!(offers.is_due(LinkOffers { sent, ..LinkOffers::default() }, later), is_repeated);
