@@ -831,6 +831,16 @@ fn a_batch_with_barred_clients_goes_back_with_their_names() {
 }
 
 #[test]
+fn each_step_of_a_round_restarts_the_wait() {
+    let mut play = Play::at(Step::Opened);
+    for step in [Step::Live, Step::Aggregated] {
+        play.wait(Duration::from_millis(100));
+        play.go(step);
+        assert_eq!(play.server.waits_since(), play.now);
+    }
+}
+
+#[test]
 fn an_aggregate_is_held_only_if_it_fits_the_live_round() {
     let mut play = Play::at(Step::Opened);
     let open = play.open();
