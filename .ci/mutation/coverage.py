@@ -107,7 +107,7 @@ def decisions(sites: list[Site], runs: list[Run], guarantees: Guarantees, tested
     tested_files = {place.path for place in guarantees.unit_tested}
     untested = [outcome for outcome in rare if outcome.number not in tested or outcome.site.file not in tested_files]
     unexcused, needless = compare(untested, guarantees.exceptions)
-    needless += compare(rare, guarantees.unit_tested)[1]
+    needless += compare([outcome for outcome in rare if outcome.number in tested], guarantees.unit_tested)[1]
     say(
         f"{len(wanted) - len(rare)} of {len(wanted)} outcomes of decisions with a guarantee are taken in at least "
         f"{RUNS_MIN} runs. Unit tests take {len(rare) - len(untested)} others, and "
