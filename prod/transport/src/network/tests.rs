@@ -103,6 +103,14 @@ fn falling_back(number: u8) -> QuicLink {
     link
 }
 
+/// Connects a client to node 2, and returns the dialled and the accepted end.
+async fn connect_over_tcp(client: &QuicLink, node: &QuicLink) -> (QuicConnection, QuicConnection) {
+    let address = only_tcp(node, TcpLimits::new(1_024)).await;
+    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
+    let accepted = node.accept().await.unwrap();
+    (dialled, accepted)
+}
+
 async fn idle_stream(from: u8, to: &Address) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((Ipv4Addr::new(127, 0, 0, from), 0).into()).unwrap();
@@ -115,11 +123,11 @@ async fn is_closed(stream: &mut TcpStream) -> bool {
 
 #[tokio::test]
 async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
-    let (client, node) = (falling_back(1), link(2));
-    let address = only_tcp(&node, TcpLimits::new(1_024)).await;
-    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
-    let accepted = node.accept().await.unwrap();
+    let client = falling_back(1);
+    let node = link(2);
+    let (dialled, accepted) = connect_over_tcp(&client, &node).await;
     assert_eq!((dialled.route(), accepted.peer()), (Route::Tcp, peer(1)));
+    assert_eq!(dialled.path().unwrap().route, Route::Tcp);
     assert_eq!(dialled.exporter(), accepted.exporter());
     assert_eq!(accepted.origin(), dialled.origin());
 
@@ -137,10 +145,9 @@ async fn a_tunnel_carries_what_udp_does_and_delivers_before_it_closes() {
 
 #[tokio::test]
 async fn a_tunnel_without_messages_delivers_the_close_code() {
-    let (client, node) = (falling_back(1), link(2));
-    let address = only_tcp(&node, TcpLimits::new(1_024)).await;
-    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
-    let accepted = node.accept().await.unwrap();
+    let client = falling_back(1);
+    let node = link(2);
+    let (dialled, accepted) = connect_over_tcp(&client, &node).await;
 
     dialled.close(9);
     assert_eq!(accepted.receive().await, Err(LinkError::Closed(9)));
