@@ -14,9 +14,7 @@ const TODAY: u64 = 20_000 * DAY;
 #[test]
 fn a_missed_message_has_a_range_and_the_first_one_a_mark() {
     for restarts in [false, true] {
-        let mut conversation = with_message(at(0));
-        (1..5).for_each(|elapsed| conversation.tick(at(elapsed), true));
-        conversation.take(at(5), &record(2, true));
+        let mut conversation = following();
         if restarts {
             conversation = restored(&saved(&mut conversation));
         }
@@ -202,6 +200,14 @@ const fn at(elapsed: u64) -> Moment {
 fn with_message(now: Moment) -> Conversation {
     let mut conversation = Conversation::new(str::to_owned);
     conversation.take(now, &record(1, true));
+    conversation
+}
+
+/// A member that has got round 2 live, at the elapsed time 5.
+fn following() -> Conversation {
+    let mut conversation = with_message(at(0));
+    (1..5).for_each(|elapsed| conversation.tick(at(elapsed), true));
+    conversation.take(at(5), &record(2, true));
     conversation
 }
 

@@ -60,14 +60,6 @@ fn a_jump_ahead_that_deletes_nothing_causes_no_warning() {
     assert_eq!(conversation.calendar_warning(), None);
 }
 
-/// A member that has got round 2 live, at the elapsed time 5.
-fn following() -> Conversation {
-    let mut conversation = with_message(at(0));
-    (1..5).for_each(|elapsed| conversation.tick(at(elapsed), true));
-    conversation.take(at(5), &record(2, true));
-    conversation
-}
-
 fn last_arrival(conversation: &Conversation) -> Arrival {
     conversation.list().entries().rfind(|entry| entry.kind == Kind::Message).unwrap().arrival
 }

@@ -42,7 +42,8 @@ fn a_damaged_line_is_erased_and_stays_damaged() {
 
 #[test]
 fn a_member_that_has_deleted_its_messages_never_looks_like_a_newcomer() {
-    let (mut conversation, mut journal) = (Conversation::new(str::to_owned), Journal::default());
+    let mut conversation = Conversation::new(str::to_owned);
+    let mut journal = Journal::default();
     conversation.delete(at(0));
     assert!(!conversation.start().is_newcomer);
     assert!(journal.next_write(at(0), &mut conversation, true).is_none());
@@ -111,7 +112,8 @@ fn consecutive_losses_share_an_entry_also_after_a_restart() {
         Arc::make_mut(&mut delivered.record).broadcast.fill(1);
         Item::Record(delivered)
     };
-    let (mut conversation, mut journal) = (with_message(at(0)), Journal::default());
+    let mut conversation = with_message(at(0));
+    let mut journal = Journal::default();
 
     let mut file = String::new();
     for round in [2, 3] {
