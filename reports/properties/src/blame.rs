@@ -201,7 +201,7 @@ mod tests {
 
     use zipnet_core::types::refused::Refused;
 
-    use super::super::sample::{Judge, opened, peer, record, started};
+    use super::super::sample::{Judge, LOG, opened, peer, record, started};
     use super::*;
 
     fn stalled(cause: &'static str, by: &str) -> Fact {
@@ -253,8 +253,15 @@ mod tests {
     }
 
     #[test]
-    fn a_declined_header_excuses_a_client_only_if_it_was_a_replay() {
-        for (is_replaying, declined, is_excused) in [(true, 1, true), (true, 2, false), (false, 1, false)] {
+    fn a_declined_header_excuses_a_client_only_if_it_was_a_replay_of_another_log() {
+        let other_log = LogId([9; 32]);
+        for (is_replaying, declined, own_log, is_excused) in [
+            (true, 1, None, true),
+            (true, 1, Some(other_log), true),
+            (true, 1, Some(LOG), false),
+            (true, 2, None, false),
+            (false, 1, None, false),
+        ] {
             let mut judge = judge(Duration::ZERO);
             if is_replaying {
                 judge.see("aggregator", Seen::Repeats).unwrap();
@@ -262,13 +269,18 @@ mod tests {
             judge.fact("server-1", opened(1, 1)).unwrap();
             judge.pass(grace::BLAME);
             judge.fact("server-1", opened(2, 1)).unwrap();
+            if let Some(log) = own_log {
+                let sealed =
+                    Fact::Sealed { log, round: Round(2), header: Digest::default(), servers: Vec::new() };
+                judge.fact("client-1", sealed).unwrap();
+            }
 
             let untrusted = Fact::HeaderUntrusted { round: Round(declined), reason: Refused::PinMissing };
             judge.fact("client-1", untrusted).unwrap();
             assert_eq!(
                 judge.fact("client-1", stalled("declines", "server-2")).is_ok(),
                 is_excused,
-                "r{declined}"
+                "r{declined} after sealing in {own_log:?}"
             );
         }
     }

@@ -26,7 +26,7 @@ use crate::checker::Checker;
 use crate::cluster::Cluster;
 use crate::observation::{Seen, Start, Subject};
 
-const LOG: LogId = LogId([1; 32]);
+pub(super) const LOG: LogId = LogId([1; 32]);
 
 /// Passes observations to one property, under a manual clock.
 #[derive(Debug)]

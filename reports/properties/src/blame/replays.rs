@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_core::types::id::{PeerId, Round};
+use litemap::LiteMap;
+use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
@@ -14,8 +15,10 @@ use crate::observation::{Seen, Subject};
 pub(super) struct Replays {
     /// Whether any node replays old messages.
     are_possible: bool,
-    /// When a round with this number was last opened, in any log.
-    opened_at: BTreeMap<Round, Time>,
+    /// When a round with this number was last opened in each log.
+    opened_at: BTreeMap<Round, LiteMap<LogId, Time>>,
+    /// The log in which each client's process has sealed last.
+    own_logs: BTreeMap<PeerId, LogId>,
     misled: BTreeSet<PeerId>,
 }
 
@@ -23,12 +26,20 @@ impl Replays {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
             Seen::Repeats => self.are_possible = true,
-            Seen::Fact(Fact::RoundOpened { round, .. }) => _ = self.opened_at.insert(*round, now),
-            Seen::Fact(Fact::HeaderUntrusted { round, .. }) if self.is_replay(*round, now) => {
+            Seen::Fact(Fact::RoundOpened { log, round, .. }) => {
+                self.opened_at.entry(*round).or_default().insert(*log, now);
+            }
+            Seen::Fact(Fact::HeaderUntrusted { round, .. }) if self.is_replay(&subject.peer, *round, now) => {
                 self.misled.insert(subject.peer);
             }
-            Seen::Started(_) | Seen::Fact(Fact::HeaderUntrusted { .. } | Fact::Sealed { .. }) => {
+            Seen::Fact(Fact::HeaderUntrusted { .. }) => _ = self.misled.remove(&subject.peer),
+            Seen::Fact(Fact::Sealed { log, .. }) => {
                 self.misled.remove(&subject.peer);
+                self.own_logs.insert(subject.peer, *log);
+            }
+            Seen::Started(_) => {
+                self.misled.remove(&subject.peer);
+                self.own_logs.remove(&subject.peer);
             }
             _ => {}
         }
@@ -38,7 +49,11 @@ impl Replays {
         self.misled.contains(client)
     }
 
-    fn is_replay(&self, round: Round, now: Time) -> bool {
-        self.are_possible && self.opened_at.get(&round).is_some_and(|at| now.since(*at) >= grace::BLAME)
+    /// Whether every round with this number is old, and one of them is not in the client's own log.
+    fn is_replay(&self, client: &PeerId, round: Round, now: Time) -> bool {
+        let Some(openings) = self.opened_at.get(&round).filter(|_| self.are_possible) else { return false };
+        let is_old = openings.values().all(|at| now.since(*at) >= grace::BLAME);
+        let is_foreign = openings.keys().any(|log| self.own_logs.get(client) != Some(log));
+        is_old && is_foreign
     }
 }
