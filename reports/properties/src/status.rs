@@ -60,6 +60,8 @@ pub(crate) struct StatusChecker {
     openings: LiteMap<LogId, Opening>,
     /// The rounds, of any log, for which an aggregator has sent an aggregate.
     forwarded: BTreeSet<Round>,
+    /// The clients that each server has ever refused, according to any server's log.
+    refused: BTreeMap<PeerId, BTreeSet<PeerId>>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
     truth: Truth,
@@ -148,6 +150,9 @@ impl StatusChecker {
                 self.processes.remove(&subject.node);
             }
             Seen::Status(view) => return self.read(now, subject.node, view, cluster),
+            Seen::Fact(Fact::ClientRefused { client, server }) if cluster.is_simulated() => {
+                self.refused.entry(*server).or_default().insert(*client);
+            }
             Seen::Fact(Fact::LogStarted { log }) if cluster.is_simulated() => _ = self.logs.insert(*log),
             Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
                 if cluster.is_simulated() && self.openings.get(log).is_none_or(|it| it.round < *round) =>

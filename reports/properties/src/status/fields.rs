@@ -11,7 +11,7 @@ use zipnet_link::status::{Awaits, ServerStatus, View};
 
 use super::process::{Opening, Process, Stage};
 use super::progress::DESPITE_ROUNDS;
-use super::{Reading, peer_of, same};
+use super::{Reading, StatusChecker, peer_of, same};
 
 /// How long after a change of its links a node may still act on the earlier ones.
 pub(super) const RELINKED: Duration = Duration::from_secs(2);
@@ -138,16 +138,23 @@ fn check_server(
 }
 
 /// A refusal counts toward its server's quota while it stands, and in any case until 16 more rounds have opened.
-pub(super) fn check_quota(view: &View, own: &Process, newest: Round) -> Result<(), String> {
+pub(super) fn check_quota(
+    view: &View,
+    own: &Process,
+    all: &StatusChecker,
+    newest: Round,
+) -> Result<(), String> {
     let is_recent = |round: &Round| newest.0 < round.0 + BARRED_ROUNDS;
     let mut counted = view.refusals.get(&own.peer).cloned().unwrap_or_default();
     let recent = own.applied.refusals.iter().filter(|((server, _), at)| *server == own.peer && is_recent(at));
     counted.extend(recent.map(|((_, client), _)| client));
 
-    // A snapshot can hold a refusal from before the first round.
-    let has_seen_all = |first: Round| first == Round(1) && own.applied.has_whole_log || !is_recent(&first);
-    let knows_all = own.applied.first_round.is_some_and(has_seen_all);
-    let truth = if knows_all { counted.len() } else { counted.len().max(view.quota_used) };
+    // A snapshot can hold recent refusals that this process has not seen.
+    let mut possible = counted.clone();
+    if own.applied.first_round.is_none_or(|first| is_recent(&first)) {
+        possible.extend(all.refused.get(&own.peer).into_iter().flatten());
+    }
+    let truth = view.quota_used.clamp(counted.len(), possible.len());
     same("the number of clients that count toward its quota", &view.quota_used, &truth)
 }
 
@@ -168,7 +175,7 @@ fn check_log(
 
     let Some(opening) = &own.applied.round else { return Ok(()) };
     same("its log", &view.log, &Some(opening.log))?;
-    check_quota(view, own, opening.round)?;
+    check_quota(view, own, all, opening.round)?;
     if let Some(clients) = own.applied.clients.or(opening.clients) {
         same("the number of clients", &status.clients, &clients)?;
     }

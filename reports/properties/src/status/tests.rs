@@ -97,52 +97,40 @@ fn voters_are_not_outdated_if_the_leader_has_the_same() {
     }
 }
 
-fn opened_log(last_log: Option<u64>) -> Fact {
-    Fact::Opened { store: StoreId(1), last_log, term: 0 }
+/// Whether the status of server-1 may say that 0 clients count toward its quota, and whether it may say 1.
+fn possible_quotas(statuses: &StatusChecker, view: &View, newest: Round) -> [bool; 2] {
+    let own = &statuses.processes[&subject("server-1").node];
+    [0, 1].map(|quota_used| {
+        fields::check_quota(&View { quota_used, ..view.clone() }, own, statuses, newest).is_ok()
+    })
 }
 
 #[test]
-fn a_refusal_before_the_first_round_is_ruled_out_only_by_the_whole_log() {
-    for (last_log, has_refused, possible) in
-        [(None, false, [true, false]), (None, true, [false, true]), (Some(40), false, [true, true])]
+fn a_refusal_in_a_snapshot_may_count_only_if_some_server_has_applied_it() {
+    for (witness, possible) in
+        [(None, [true, false]), (Some("server-1"), [false, true]), (Some("server-2"), [true, true])]
     {
         let (mut judge, view) = started("server-1", &[]);
-        judge.fact("server-1", opened_log(last_log)).unwrap();
-        if has_refused {
-            judge
-                .fact("server-1", Fact::ClientRefused { client: peer("client-1"), server: view.me })
-                .unwrap();
+        if let Some(witness) = witness {
+            judge.fact(witness, Fact::ClientRefused { client: peer("client-1"), server: view.me }).unwrap();
         }
         judge.fact("server-1", Fact::Restored { index: 41, clients: 2, servers: Vec::new() }).unwrap();
         judge.fact("server-1", opened(1, 1)).unwrap();
 
-        let own = &judge.property.processes[&subject("server-1").node];
-        let holds =
-            |quota_used| fields::check_quota(&View { quota_used, ..view.clone() }, own, Round(1)).is_ok();
-        assert_eq!([0, 1].map(holds), possible, "after {last_log:?}, with a refusal: {has_refused}");
+        assert_eq!(possible_quotas(&judge.property, &view, Round(1)), possible, "applied by {witness:?}");
     }
 }
 
 #[test]
 fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
-    for (newest, counted) in [(16, 1), (17, 0)] {
+    for (newest, possible) in [(16, [false, true]), (17, [true, false])] {
         let (mut judge, view) = started("server-1", &[]);
         let (client, server) = (peer("client-1"), view.me);
         let withdrawn = Fact::RefusalWithdrawn { client, server };
-        for fact in [
-            opened_log(None),
-            opened(1, 1),
-            Fact::ClientRefused { client, server },
-            withdrawn,
-            opened(newest, 1),
-        ] {
+        for fact in [opened(1, 1), Fact::ClientRefused { client, server }, withdrawn, opened(newest, 1)] {
             judge.fact("server-1", fact).unwrap();
         }
-        let own = &judge.property.processes[&subject("server-1").node];
-        for quota_used in [0, 1] {
-            let checked = fields::check_quota(&View { quota_used, ..view.clone() }, own, Round(newest));
-            assert_eq!(checked.is_ok(), quota_used == counted, "{checked:?}");
-        }
+        assert_eq!(possible_quotas(&judge.property, &view, Round(newest)), possible, "in r{newest}");
     }
 }
 
