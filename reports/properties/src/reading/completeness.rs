@@ -47,7 +47,7 @@ struct NodeState {
     index: usize,
     peer: PeerId,
     duty: Duty,
-    /// Whether it runs another release, which need not exchange histories.
+    /// Whether it runs the previous release. An aggregator of 0.1.3 fetches no records from its standby.
     is_opaque: bool,
     /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
     owed: BTreeSet<Place>,
