@@ -30,8 +30,7 @@ pub(super) fn new_records(
     let mut accepted = Vec::new();
     for entry in offered.entries().iter().rev().filter(|entry| !confirmed.contains(&entry.digest)) {
         let is_authentic = if ancestors.contains(&entry.digest) {
-            // An entry calls itself confirmed by the number of its signatures, which may repeat.
-            entry.open(&params, &Strict).is_ok_and(|signed| signed.confirmed() == entry.confirmed)
+            entry.open(&params, &Strict).is_ok()
         } else {
             !servers.is_empty() && matches!(entry.open_confirmed(servers, &params, &Strict), Ok(Some(_)))
         };
