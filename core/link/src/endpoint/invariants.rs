@@ -99,6 +99,12 @@ impl<H: Host> Endpoint<H> {
                 "no connection is reserved for configured peer {peer}"
             );
         }
+        for peer in self.links.peers(Role::Client).filter(|peer| !self.members.contains(peer)) {
+            assert!(
+                !driver.vouches(self, &peer, Role::Client),
+                "client {peer} is trusted to introduce peers"
+            );
+        }
         assert!(
             self.announce_at > now,
             "the announcement due at {:?} is overdue at {now:?}",
