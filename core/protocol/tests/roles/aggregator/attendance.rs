@@ -116,3 +116,14 @@ fn absent_clients_are_those_of_the_last_attempt_and_the_unregistered_ones_on_the
     play.machine.allow_clients(Arc::new([two, three].into()));
     assert_eq!(play.machine.absent_clients(), []);
 }
+
+#[test]
+fn a_client_that_has_left_the_registry_is_no_longer_absent() {
+    let (mut play, first) = in_first_round(Strict);
+    submit(&mut play, &[0], &first);
+    play.wait(FOLD_DEADLINE);
+
+    let without_the_last = registry(&play.cast, 2, &[0, 1]);
+    assert_eq!(refusals(&from_server(&mut play, &without_the_last)), []);
+    assert_eq!(play.machine.absent_clients(), [play.cast.client(1)]);
+}
