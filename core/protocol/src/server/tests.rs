@@ -304,188 +304,6 @@ fn refusals(effects: &[Effect]) -> Vec<Refused> {
     reports(effects).into_iter().filter_map(reason).collect()
 }
 
-/// Sets the clients that the server's operator refuses.
-fn refuse<C: Checks>(play: &mut Play<C>, clients: &[usize]) -> Vec<Effect> {
-    let clients = clients.iter().map(|client| play.cast.client(*client)).collect();
-    play.feed(Input::Refuse { clients })
-}
-
-#[test]
-fn an_honest_header_is_signed_and_others_are_declined() {
-    let play = Play::at(Step::Enrolled);
-    let header = play.header();
-    assert_eq!(play.server.judge_header(&header), Ok(()));
-    let me = play.cast.server(0);
-    type Wrong = (Refused, fn(&mut Header, PeerId));
-    let wrong: &[Wrong] = &[
-        (Refused::NotInRoster, |header, me| header.servers.retain(|server| server.peer != me)),
-        (Refused::WrongLog, |header, _| header.log = OTHER_LOG),
-        (Refused::WrongGroup, |header, _| header.group = GroupId([9; 32])),
-        (Refused::ForeignKey, |header, _| header.servers[0].round_key = PublicKey([9; 32])),
-        (Refused::ForeignKey, |header, _| header.servers[0].epoch = Epoch(2)),
-        (Refused::WrongPrevious, |header, _| header.previous.round = Round(1)),
-        (Refused::WrongPrevious, |header, _| header.previous.record = Digest([9; 32])),
-        (Refused::WrongPrevious, |header, _| header.previous.state = Digest([9; 32])),
-        (Refused::BelowFloor, |header, _| header.min_participants = 1),
-        (Refused::RosterTooSmall, |header, _| header.servers.truncate(2)),
-    ];
-    for (reason, change) in wrong {
-        assert_eq!(play.server.judge_header(&changed(&header, |header| change(header, me))), Err(*reason));
-    }
-}
-
-#[test]
-fn a_declined_header_gets_neither_signature_nor_partial() {
-    let mut play = Play::at(Step::Enrolled);
-    let mut header = play.header();
-    header.previous.state = Digest([9; 32]);
-    let effects = play.commit(&Command::OpenRound(header));
-    assert_reported!(1, effects, Report::HeaderDeclined { reason: Refused::WrongPrevious, .. });
-    assert!(play.proposed.is_empty());
-    // It makes no partial even if the log holds a signature in its name.
-    while let Some(command) = play.cast.next(play.server.committee(), Step::Live) {
-        play.commit(&command);
-    }
-    play.commit_next(Step::Aggregated);
-    assert!(play.proposed.is_empty());
-}
-
-#[test]
-fn the_verdict_is_about_the_position_of_the_opening() {
-    let mut play = Play::at(Step::Enrolled);
-    assert_eq!(kinds(&play.open_next()), ["sign-header"]);
-    play.proposed.clear();
-    let client = play.cast.clients[0].bundle.clone();
-    let refusal = play.cast.servers[1].refuse(1, &client, true);
-    play.commit(&Command::RefuseClient(refusal));
-    assert_eq!(kinds(&play.wait(RESEND)), ["sign-header"], "later entries are no reason to refuse");
-}
-
-#[test]
-fn one_header_is_signed_per_round() {
-    let mut play = Play::at(Step::Enrolled);
-    let header = play.header();
-    let first = play.commit(&Command::OpenRound(header.clone()));
-    let again = play.wait(RESEND);
-    assert_eq!(proposals(&first), proposals(&again), "the same bytes until the log has them");
-    let mut other = header;
-    other.nonce = [9; 32];
-    assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised));
-    play.server.promises.signs_header(LOG, Round(7));
-    assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised), "nor of an earlier round");
-    play.server.promises.signs_header(OTHER_LOG, Round(0));
-    assert_eq!(play.server.judge_header(&other), Err(Refused::AlreadyPromised), "nor of another log");
-}
-
-#[test]
-fn rounds_of_a_former_process_are_history() {
-    let mut play = Play::at(Step::Confirmed);
-    assert_eq!((play.server.rounds(), play.server.newest().map(|(round, ..)| round)), (1, Some(Round(1))));
-    // The server replays its log from disk. After a disk loss, it would get the same entries from its peers.
-    play.restart(Strict);
-    assert_eq!((play.server.rounds(), play.server.newest()), (0, None));
-    // Meanwhile, a round opens whose header lists the previous process's key.
-    let effects = play.open_next();
-    assert!(reports(&effects).is_empty(), "{effects:?}");
-    let effects = play.settle();
-    // Its own registration is reported.
-    assert_reported!(1, effects, Report::Applied(Transition::ServerRegistered { .. }));
-    let effects = play.go(Step::Confirmed);
-    assert_reported!(1, effects, Report::Applied(Transition::RoundFinalized { rostered: true, .. }));
-    assert_eq!((play.server.rounds(), play.server.newest().map(|(round, ..)| round)), (1, Some(Round(3))));
-    // After a peer's snapshot, entries count as history until this server has registered again.
-    let mut play = Play::at(Step::Live);
-    let snapshot = play.server.committee().snapshot();
-    play.install(&snapshot).expect("a snapshot");
-    let effects = play.open_next();
-    assert!(reports(&effects).is_empty(), "{effects:?}");
-}
-
-#[test]
-fn a_round_that_one_opens_oneself_is_news_at_once() {
-    let mut play = Play::at(Step::Confirmed);
-    play.restart(Strict);
-    play.lead(0);
-    let effects = play.wait(PERIOD);
-    let [header] = &opened(&effects)[..] else { panic!("{effects:?}") };
-    let effects = play.commit(&Command::OpenRound(Header::clone(header)));
-    let is_opening = |report: &&Report| matches!(report, Report::Applied(Transition::RoundOpened { .. }));
-    assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 1);
-    // Another server's opening is not reported until this one has registered.
-    let effects = play.open_next();
-    assert_eq!(reports(&effects).into_iter().filter(is_opening).count(), 0);
-}
-
-#[test]
-fn a_restarted_server_declines_rounds_of_its_former_key_and_registers_above_it() {
-    let mut play = Play::at(Step::Enrolled);
-    let header = play.header();
-    play.restart(Strict);
-    assert_eq!(play.server.judge_header(&header), Err(Refused::ForeignKey));
-    assert!(!play.server.is_registered());
-    let Some(Command::RegisterServer { bundle, announcement }) = play.proposed.front().cloned() else {
-        panic!("{:?}", play.proposed)
-    };
-    assert_eq!((bundle.epoch, announcement.counter), (Epoch(2), Counter(2)));
-    assert_ne!(bundle.round_key, header.servers[0].round_key);
-    play.settle();
-    assert!(play.server.is_registered());
-    play.go(Step::Confirmed);
-    assert_eq!(play.server.committee().records().len(), 1);
-}
-
-#[test]
-fn a_server_registers_only_once_it_has_caught_up_and_votes() {
-    let mut play = Play::new();
-    play.feed(Input::CaughtUp(false));
-    play.go(Step::Started);
-    assert!(play.proposed.is_empty());
-    play.feed(Input::Voters { voters: BTreeSet::new() });
-    assert!(play.feed(Input::CaughtUp(true)).is_empty());
-    assert_eq!(kinds(&play.feed(Input::Voters { voters: play.cast.voters() })), ["register-server"]);
-    assert!(play.wait(RESEND / 2).is_empty());
-    assert_eq!(kinds(&play.wait(RESEND / 2)), ["register-server"], "until the log has it");
-}
-
-#[test]
-fn a_partial_is_made_for_the_applied_aggregate_alone() {
-    let mut play = Play::at(Step::Live);
-    assert!(play.proposed.is_empty(), "no aggregate is in");
-    let open = play.open();
-    let other = play.cast.fold(&open, &[0, 1], b"held back");
-    let aggregator = play.cast.aggregator.peer();
-    play.hear(aggregator, &Message::Aggregate(other));
-    assert!(play.server.holds_aggregate() && play.proposed.is_empty());
-    let applied = play.cast.next(play.server.committee(), Step::Aggregated).unwrap();
-    let effects = play.commit(&applied);
-    let [Command::SubmitPartial(partial)] = proposals(&effects)[..] else { panic!("{effects:?}") };
-    let Command::SubmitAggregate(applied) = applied else { panic!("{applied:?}") };
-    assert_eq!(partial.aggregate, applied.digest());
-    assert!(partial.verified(&Strict).is_ok());
-    assert_reported!(1, effects, Report::PartialMade { participants: 3, floor: 2, .. });
-    let again = play.wait(RESEND);
-    assert_eq!(proposals(&effects), proposals(&again));
-    assert!(!again.iter().any(|effect| matches!(effect, Effect::Work(_))), "it is made once");
-}
-
-#[test]
-fn no_partial_is_made_below_the_own_floor() {
-    let mut play = Play::at(Step::Live);
-    play.server.config.floors.participants = 4;
-    play.commit_next(Step::Aggregated);
-    play.wait(RESEND);
-    assert!(play.proposed.is_empty());
-}
-
-#[test]
-fn a_round_key_that_is_gone_makes_no_partial() {
-    let mut play = Play::at(Step::Live);
-    play.cast.servers[0].keyring.forget_round_key();
-    assert!(play.commit_next(Step::Aggregated).iter().any(|effect| matches!(effect, Effect::Work(_))));
-    assert!(play.wait(RESEND).is_empty());
-    assert!(play.proposed.is_empty());
-}
-
 /// The disclaimers that the server sent.
 fn disclaimers(effects: &[Effect]) -> Vec<Disclaimer> {
     let words = |(_, message)| match message {
@@ -495,108 +313,10 @@ fn disclaimers(effects: &[Effect]) -> Vec<Disclaimer> {
     sent(effects).into_iter().filter_map(words).flatten().collect()
 }
 
-/// Whether the keyring was asked to disclaim.
-fn asks_to_disclaim(effects: &[Effect]) -> bool {
-    effects.iter().any(|effect| matches!(effect, Effect::Work(Job::Disclaim { .. })))
-}
-
-#[test]
-fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
-    let mut play = Play::at(Step::Live);
-    let promised = play.server.committee().open().unwrap().header.clone();
-    let effects = play.open_next();
-    let [disclaimer] = disclaimers(&effects)[..] else { panic!("{effects:?}") };
-    let (log, round, header) = (disclaimer.log, disclaimer.round, disclaimer.header);
-    assert_eq!((log, round, header), (LOG, promised.round, promised.digest()));
-    assert!(disclaimer.verified(&Strict).is_ok() && disclaimer.server == play.cast.server(0));
-    assert_reported!(1, effects, Report::Disclaimed { .. });
-    // The server never signs that header again.
-    assert_eq!(play.server.judge_header(&promised), Err(Refused::AlreadyPromised));
-    assert!(!asks_to_disclaim(&play.wait(RESEND)), "it is said once");
-    play.go(Step::Confirmed);
-    assert_eq!(play.server.committee().records().len(), 1, "rounds go on");
-}
-
-#[test]
-fn a_round_with_a_partial_made_or_under_way_is_never_disclaimed() {
-    let mut play = Play::at(Step::Live);
-    assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial"]);
-    // The partial never reaches the log, but a peer may have seen it.
-    play.proposed.clear();
-    let effects = play.open_next();
-    assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
-
-    let mut play = Play::at(Step::Live);
-    let header = play.server.committee().open().unwrap().digest;
-    play.server.promises.round_mut().1.insert(header, (3, 2));
-    let effects = play.open_next();
-    assert!(!asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
-}
-
-#[test]
-fn a_round_is_not_disclaimed_after_its_key_is_deleted() {
-    let mut play = Play::at(Step::Live);
-    play.cast.servers[0].keyring.forget_round_key();
-    play.commit_next(Step::Aggregated);
-    let effects = play.open_next();
-    assert!(!asks_to_disclaim(&effects), "only the key could tell what it gave");
-}
-
-#[test]
-fn a_round_that_this_process_did_not_promise_is_not_disclaimed() {
-    // The server declined the header.
-    let mut play = Play::at(Step::Enrolled);
-    let mut header = play.header();
-    header.previous.state = Digest([9; 32]);
-    play.commit(&Command::OpenRound(header));
-    let effects = play.open_next();
-    assert!(!asks_to_disclaim(&effects));
-    // The previous process signed the header, and may have made its partial.
-    let mut play = Play::at(Step::Live);
-    let header = play.header();
-    play.restart(Strict);
-    assert!(!asks_to_disclaim(&play.commit(&Command::OpenRound(header))));
-    assert!(!asks_to_disclaim(&play.go(Step::Live)));
-    assert!(play.server.promises.disclaimers().is_empty());
-    // The roster omits this server.
-    let mut play = Play::at(Step::Enrolled);
-    let departed = play.cast.servers[0].announce(2, AnnouncedState::Departed);
-    play.commit(&Command::DepartServer(departed));
-    let mut header = play.header();
-    header.servers.retain(|server| server.peer != play.cast.server(0));
-    play.commit(&Command::OpenRound(header));
-    let effects = play.open_next();
-    assert!(!asks_to_disclaim(&effects));
-}
-
-#[test]
-fn what_a_former_process_disclaimed_is_not_disclaimed_again() {
-    let mut play = Play::at(Step::Live);
-    let effects = play.open_next();
-    assert!(asks_to_disclaim(&effects));
-    play.restart(Strict);
-    assert!(play.server.promises.disclaimers().is_empty());
-}
-
-#[test]
-fn an_aggregator_that_was_away_gets_the_newest_disclaimers() {
-    let mut play = Play::at(Step::Live);
-    let peer = play.cast.aggregator.peer();
-    play.feed(machine::Input::Unlinked { peer });
-    for _ in 0..DISCLAIMERS_KEPT + 3 {
-        let effects = play.open_next();
-        assert!(asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
-        play.settle();
-    }
-    let last = play.server.committee().opened();
-    let sent = disclaimers(&play.feed(machine::Input::Linked { peer, role: Role::Aggregator }));
-    assert_eq!(sent.len(), DISCLAIMERS_KEPT);
-    assert_eq!(sent.last().map(|disclaimer| disclaimer.round.next()), Some(last));
-    // Servers neither send each other disclaimers nor accept them.
-    let other = play.cast.server(1);
-    assert!(disclaimers(&play.feed(machine::Input::Linked { peer: other, role: Role::Server })).is_empty());
-    let message = Message::Disclaimed { disclaimers: sent };
-    assert_eq!(refusals(&play.hear(other, &message)), [Refused::WrongRole]);
+/// Sets the clients that the server's operator refuses.
+fn refuse<C: Checks>(play: &mut Play<C>, clients: &[usize]) -> Vec<Effect> {
+    let clients = clients.iter().map(|client| play.cast.client(*client)).collect();
+    play.feed(Input::Refuse { clients })
 }
 
 #[test]
@@ -1065,6 +785,7 @@ proptest! {
 mod allow_list;
 mod answering;
 mod countersigning;
+mod disclaiming;
 mod divergence;
 mod failover;
 mod leading;
@@ -1072,6 +793,7 @@ mod leaving;
 mod promises;
 mod refusing;
 mod rekeying;
+mod rounds;
 mod settings;
 
 /// The clients of each requested key agreement.
