@@ -150,7 +150,7 @@ impl StatusChecker {
                 self.processes.remove(&subject.node);
             }
             Seen::Status(view) => return self.read(now, subject.node, view, cluster),
-            Seen::Fact(Fact::ClientRefused { client, server }) if cluster.is_simulated() => {
+            Seen::Fact(Fact::ClientRefused { client, server }) => {
                 self.refused.entry(*server).or_default().insert(*client);
             }
             Seen::Fact(Fact::LogStarted { log }) if cluster.is_simulated() => _ = self.logs.insert(*log),
