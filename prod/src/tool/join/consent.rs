@@ -12,6 +12,10 @@ use crate::tool::descriptor::comparison::differences;
 use crate::tool::descriptor::show::unusable;
 use crate::tool::descriptor::verify::check_fingerprint;
 
+/// For a member who finds the mismatch only after joining.
+const IN_USE: &str = "You have already joined with it. It may be forged or outdated, so stop\n\
+                      zipnet join or its service, and ask an operator whom you trust.";
+
 /// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.
 pub(super) fn check(
     new: &Descriptor,
@@ -21,7 +25,8 @@ pub(super) fn check(
 ) -> Result<(), CliError> {
     // A fingerprint also replaces a damaged copy.
     let old = folder::joined_with(folder).or_else(|error| expected.map(|_| None).ok_or(error))?;
-    if let Some(old) = old.filter(|old| old.fingerprint() != new.fingerprint()) {
+    let is_in_use = old.as_ref().is_some_and(|old| old.fingerprint() == new.fingerprint());
+    if let Some(old) = old.filter(|_| !is_in_use) {
         show(&old, new);
         if expected.is_none() {
             // It omits the fingerprint, which the member must not take from the file.
@@ -31,7 +36,9 @@ pub(super) fn check(
                 .into());
         }
     }
-    check_fingerprint(new, source, expected)?;
+
+    check_fingerprint(new, source, expected)
+        .map_err(|error| if is_in_use { format!("{error}\n{IN_USE}").into() } else { error })?;
     unusable(new).map_or(Ok(()), |reason| Err(reason.into()))
 }
 
