@@ -2,9 +2,10 @@
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
-//! `location` finds the member's `folder`, or `resume` does without a descriptor. `consent` guards the descriptor in it,
-//! and `confirmation` guards a folder that adds to the `memberships` in the user's `state_roots`.
-//! `settings` and `proxy` configure the client, and `service` installs the command for systemd.
+//! `location` finds the member's `folder`, or `resume` does without a descriptor, and repeats the `options` in its
+//! advice. `consent` guards the descriptor in it, and `confirmation` guards a folder that adds to the `memberships` in
+//! the user's `state_roots`. `settings` and `proxy` configure the client, and `service` installs the command for
+//! systemd.
 
 mod board;
 mod confirmation;
@@ -14,6 +15,7 @@ mod keep;
 pub(super) mod location;
 mod memberships;
 mod memory;
+mod options;
 pub(super) mod page;
 mod path_list;
 mod period;
@@ -38,6 +40,7 @@ use self::confirmation::Unconfirmed;
 use self::folder::MemberFolder;
 use self::location::Locations;
 use self::memory::Memory;
+use self::options::Options;
 use self::page::Page;
 use self::session::Kept;
 use self::settings::Settings;
@@ -126,7 +129,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let (source, given) = match source {
         Some(source) => (source.clone(), given.cloned()),
         None => {
-            let folder = resume::folder(given, environment)?;
+            let folder = resume::folder(given, &Options::read(matches, environment), environment)?;
             (folder.join(descriptor::FILE), Some(folder))
         }
     };

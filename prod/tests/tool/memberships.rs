@@ -5,7 +5,7 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
 use super::home::Home;
-use crate::support::{Process, run, until_fits, variables};
+use crate::support::{Process, reserved_address, run, until_fits, variables};
 
 const GENUINE: &str = "join ~/genuine/descriptor.json";
 const SIMILAR: &str = "join ~/similar/descriptor.json";
@@ -157,6 +157,42 @@ fn join_alone_never_chooses_among_memberships() {
     // A folder on a drive that is not mounted still counts.
     fs::rename(home.path("first"), home.path("away")).unwrap();
     home.run("join").assert_code(2).assert_stderr("restore this folder");
+}
+
+#[test]
+fn the_commands_that_join_suggests_keep_its_options() {
+    let (home, fingerprint) = with_two_descriptors();
+    let proxy = format!("socks5://{}", reserved_address());
+    let typed = format!("join --fingerprint {fingerprint} --keep 0s --proxy {proxy}");
+    let suggested = || {
+        let joined = home.run(&typed).assert_code(2).stderr.replace(" \\\n    ", " ");
+        Vec::from_iter(joined.lines().filter_map(|line| line.strip_prefix("  zipnet ")).map(str::to_owned))
+    };
+    let stored = format!(" --keep 0s --proxy {proxy}");
+    let keep_options =
+        |commands: &[String]| commands.len() == 2 && commands.iter().all(|it| it.ends_with(&stored));
+
+    assert!(keep_options(&suggested()), "without a membership: {:?}", suggested());
+    home.run("join --instance acme --state-dir ~/first").assert_code(0);
+    home.run(&format!("{SIMILAR} --state-dir ~/second --request-to ~/other")).assert_code(0);
+    assert!(keep_options(&suggested()), "with a request: {:?}", suggested());
+
+    home.run(&format!("{GENUINE} --state-dir ~/first --request-to ~/request")).assert_code(0);
+    let commands = suggested();
+    home.run(&commands[0]).assert_code(1).assert_stderr("You have already joined with it");
+    assert!(!is_held(&home.start(&commands[1])));
+    assert_eq!(home.read("second/proxy").trim(), proxy);
+}
+
+#[test]
+fn join_reminds_of_an_inherited_proxy_without_showing_it() {
+    let home = Home::new();
+    let root = home.path("").display().to_string();
+    let proxy = format!("http://dana:letmein@{}", reserved_address());
+
+    let refused = run("zipnet", &["join"], &variables([("HOME", &root), ("ZIPNET_PROXY", &proxy)]));
+    refused.assert_code(2).assert_stderr("Set ZIPNET_PROXY again");
+    assert!(!refused.stderr.contains("letmein"));
 }
 
 #[test]

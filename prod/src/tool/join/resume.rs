@@ -10,6 +10,7 @@ use zipnet_node::descriptor::Descriptor;
 
 use super::confirmation::{is_request, label};
 use super::memberships::{self, KnownMembership};
+use super::options::Options;
 use crate::error::CliError;
 use crate::tool::descriptor;
 use crate::tool::shell::word;
@@ -19,16 +20,18 @@ const WITH_DESCRIPTOR: &str = "zipnet join descriptor.json --fingerprint DIGITS"
 /// A folder that has a readable descriptor. `given` is that of `--state-dir`. It writes nothing.
 pub(super) fn folder(
     given: Option<&PathBuf>,
+    options: &Options,
     environment: &BTreeMap<String, String>,
 ) -> Result<PathBuf, CliError> {
     let folder = match given {
         Some(folder) => folder.clone(),
-        None => only_membership(environment)?,
+        None => only_membership(options, environment)?,
     };
 
     let advice = format!(
-        "Get the operators' descriptor and its fingerprint, and run:\n  {}",
-        command_with_descriptor(&folder)
+        "Get the operators' descriptor and its fingerprint, and run:\n  {}{}",
+        command_with_descriptor(&folder, options),
+        options.reminder()
     );
     if !has_descriptor(&folder) {
         return Err(usage(format!("there is no descriptor in {}\n{advice}", word(&folder))));
@@ -39,47 +42,50 @@ pub(super) fn folder(
     Ok(folder)
 }
 
-fn only_membership(environment: &BTreeMap<String, String>) -> Result<PathBuf, CliError> {
+fn only_membership(options: &Options, environment: &BTreeMap<String, String>) -> Result<PathBuf, CliError> {
     let known = Vec::from_iter(memberships::all(environment));
     let heading = match &known[..] {
-        [] => return Err(no_membership()),
+        [] => return Err(no_membership(options)),
         // A folder that `zipnet join` has never used may be that of a `zipnet-client`.
         [only] if super::owns(&only.folder) => return Ok(only.folder.clone()),
         [_] => "you have not run zipnet join with a descriptor yet, or its files are gone.",
         _ => "you have several memberships. Choose one.",
     };
-    let choices = String::from_iter(known.iter().map(choice));
-    Err(usage(format!("{heading}{choices}")))
+    let choices = String::from_iter(known.iter().map(|membership| choice(membership, options)));
+    Err(usage(format!("{heading}{choices}{}", options.reminder())))
 }
 
-fn no_membership() -> CliError {
+fn no_membership(options: &Options) -> CliError {
+    let for_member = options.except(&["fingerprint"]);
+    let for_founder = options.except(&["fingerprint", "install-service", "request-to"]);
     usage(format!(
         "you have not joined an instance yet.\n\
          With its descriptor, and its fingerprint from an operator whom you trust, run:\n  \
-         {WITH_DESCRIPTOR}\n\
+         {WITH_DESCRIPTOR}{for_member}\n\
          As a founding member, before there is a descriptor, run:\n  \
-         zipnet join --instance NAME --request-to YOUR-NAME.request"
+         zipnet join --instance NAME --request-to YOUR-NAME.request{for_founder}{}",
+        options.reminder()
     ))
 }
 
 /// Names a membership, and says what to type for it.
-fn choice(membership: &KnownMembership) -> String {
+fn choice(membership: &KnownMembership, options: &Options) -> String {
     let name = label(membership);
     let folder = &membership.folder;
     if is_request(folder) {
         format!(
             "\nFor {name}, once the operators have sent its descriptor:\n  {}",
-            command_with_descriptor(folder)
+            command_with_descriptor(folder, options)
         )
     } else if has_descriptor(folder) {
-        format!("\nFor {name}:\n  zipnet join --state-dir {}", word(folder))
+        format!("\nFor {name}:\n  zipnet join --state-dir {}{}", word(folder), options.except(&[]))
     } else {
         format!("\nFor {name}, first restore this folder, or make it readable:\n  {}", word(folder))
     }
 }
 
-fn command_with_descriptor(folder: &Path) -> String {
-    format!("{WITH_DESCRIPTOR} \\\n    --state-dir {}", word(folder))
+fn command_with_descriptor(folder: &Path, options: &Options) -> String {
+    format!("{WITH_DESCRIPTOR} \\\n    --state-dir {}{}", word(folder), options.except(&["fingerprint"]))
 }
 
 fn has_descriptor(folder: &Path) -> bool {

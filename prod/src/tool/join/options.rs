@@ -1,0 +1,57 @@
+//! Repeats a command's options in the commands that its error suggests. Without `--proxy`, a pasted one would connect
+//! directly.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use clap::ArgMatches;
+use clap::parser::ValueSource;
+use zipnet_facts::variable::PROXY;
+
+use crate::tool::shell::word;
+
+/// The options that the member has typed, apart from the folder.
+pub(super) struct Options {
+    /// Each flag's name, and the words that repeat it.
+    typed: Vec<(String, String)>,
+    inherits_proxy: bool,
+}
+
+impl Options {
+    pub(super) fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Self {
+        let mut typed = Vec::new();
+        for argument in super::command().get_arguments() {
+            let id = argument.get_id().as_str();
+            let Some(name) = argument.get_long().filter(|name| *name != "state-dir") else { continue };
+            if matches.value_source(id) != Some(ValueSource::CommandLine) {
+                continue;
+            }
+
+            if argument.get_action().takes_values() {
+                for value in matches.get_raw(id).into_iter().flatten() {
+                    typed.push((name.to_owned(), format!("--{name} {}", word(Path::new(value)))));
+                }
+            } else {
+                typed.push((name.to_owned(), format!("--{name}")));
+            }
+        }
+
+        let inherits_proxy = environment.get(PROXY).is_some_and(|url| !url.is_empty());
+        Self { typed, inherits_proxy }
+    }
+
+    /// The lines that continue a command, without the flags that it has or cannot take.
+    pub(super) fn except(&self, names: &[&str]) -> String {
+        let kept = self.typed.iter().filter(|(name, _)| !names.contains(&name.as_str()));
+        kept.map(|(_, words)| format!(" \\\n    {words}")).collect()
+    }
+
+    /// The line that follows the commands, if any. The variable's value may hold a password, so it is not shown.
+    pub(super) fn reminder(&self) -> String {
+        if self.inherits_proxy {
+            format!("\nSet {PROXY} again, because it was not stored.")
+        } else {
+            String::new()
+        }
+    }
+}
