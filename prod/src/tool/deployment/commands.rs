@@ -136,7 +136,7 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     // The author of a change has announced the interruptions that this folder has no part in.
     let applies = |cause: &Cause| match cause {
         Cause::Counting => name == "count" && matches.contains_id("member"),
-        Cause::Interruption => !is_received || !restarts.is_empty() || !deployment.report.steps().is_empty(),
+        Cause::Interruption => !is_received || !restarts.is_empty() || deployment.report.has_steps(),
         _ => true,
     };
     terminal::to_stdout(&forecast(&deployment, &steps, applies));
@@ -162,7 +162,7 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     if outcome.is_ok() {
         outcome = restart::all(&restarts).await.map(|()| 0);
     }
-    terminal::to_stdout(&(deployment.report.steps() + &rehearsal));
+    terminal::to_stdout(&(deployment.report.steps(deployment.files.root()) + &rehearsal));
     outcome
 }
 

@@ -212,5 +212,6 @@ fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> Strin
         &[],
     );
     let [traffic, trial] = [traffic, TRIAL].map(|text| fill(text, "", ""));
-    format!("{summary}\n{}\n\n{traffic}\n\n{trial}\n{}", founding::promise(description), report.steps())
+    let steps = report.steps(deployment.files.root());
+    format!("{summary}\n{}\n\n{traffic}\n\n{trial}\n{steps}", founding::promise(description))
 }

@@ -80,12 +80,12 @@ impl Report {
 
     /// Whether it has at most notes.
     pub(crate) const fn is_settled(&self) -> bool {
-        !self.has_changes() && self.differences.0.is_empty() && self.steps.is_empty()
+        !self.has_changes() && self.differences.0.is_empty() && !self.has_steps()
     }
 
     /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
-        let is_done = self.is_settled() && !self.has_open_peers;
+        let is_done = self.is_settled() && !self.has_open_peers && self.notes.0.is_empty();
         let unchanged = if is_done { "Nothing needs to change." } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
         for (heading, Grouped(entries)) in [
@@ -107,11 +107,15 @@ impl Report {
         lines.join("\n") + "\n"
     }
 
-    pub(crate) fn steps(&self) -> String {
-        if self.steps.is_empty() {
-            String::new()
+    pub(crate) const fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    pub(crate) fn steps(&self, root: &Path) -> String {
+        if self.has_steps() {
+            format!("\nNext, in {}:\n{}\n", quoted(root), self.steps.join("\n"))
         } else {
-            format!("\nNext, in that folder:\n{}\n", self.steps.join("\n"))
+            String::new()
         }
     }
 }
