@@ -105,9 +105,9 @@ impl Generator {
         Ok(())
     }
 
-    /// The IP bytes that the first client has sent and received.
-    pub(super) fn traffic(&self) -> [u64; 2] {
-        self.first.as_ref().map(BenchHost::traffic).unwrap_or_default()
+    /// The IP bytes that the first client has sent and received in its last rounds.
+    pub(super) fn traffic_of_last(&self, rounds: usize) -> Option<[u64; 2]> {
+        self.first.as_ref()?.traffic_of_last(rounds)
     }
 
     /// Fails once a client has exited.

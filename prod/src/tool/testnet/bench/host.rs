@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use zipnet_core::crypto::key::Identity;
+use zipnet_core::machine::Report;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_link::config::{Build, Config};
@@ -31,6 +32,8 @@ pub(super) fn config(role: Role, variables: &BTreeMap<String, String>) -> Result
 pub(super) struct BenchHost {
     link: QuicLink,
     dialled: Arc<Mutex<Vec<QuicConnection>>>,
+    /// On the first node, the IP bytes that it had sent and received when it sealed each envelope.
+    traffic_at_seals: Option<Arc<Mutex<Vec<[u64; 2]>>>>,
     started: Instant,
     observe: Arc<dyn Fn(Event) + Send + Sync>,
 }
@@ -46,11 +49,26 @@ impl BenchHost {
         let limits = Limits { vector_bytes: config.build.params.vector_bytes() };
         let link = bind_client(number, |source| QuicLink::bind(&identity, source, None, limits))?;
         link.only_dial();
-        Ok(Self { link, dialled: Arc::default(), started: Instant::now(), observe: Arc::new(observe) })
+        Ok(Self {
+            link,
+            dialled: Arc::default(),
+            traffic_at_seals: (number == 0).then(Arc::default),
+            started: Instant::now(),
+            observe: Arc::new(observe),
+        })
     }
 
-    /// The IP bytes that the node has sent and received.
-    pub(super) fn traffic(&self) -> [u64; 2] {
+    /// The IP bytes that the first node has sent and received in its last rounds, or in all if it was in fewer.
+    ///
+    /// They are counted from seal to seal, because a reading at any other time races with an envelope.
+    pub(super) fn traffic_of_last(&self, rounds: usize) -> Option<[u64; 2]> {
+        let readings = lock(self.traffic_at_seals.as_ref()?);
+        let start = readings.iter().rev().take(rounds + 1).next_back()?;
+        let end = readings.last()?;
+        Some([0, 1].map(|direction| end[direction] - start[direction]))
+    }
+
+    fn traffic(&self) -> [u64; 2] {
         [0, 1].map(|direction| lock(&self.dialled).iter().map(|it| it.ip_bytes()[direction]).sum())
     }
 }
@@ -106,6 +124,9 @@ impl Host for BenchHost {
     }
 
     fn observe(&self, event: Event) {
+        if let (Event::Core(Report::Sealed { .. }), Some(readings)) = (&event, &self.traffic_at_seals) {
+            lock(readings).push(self.traffic());
+        }
         (self.observe)(event);
     }
 }

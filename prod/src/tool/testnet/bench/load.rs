@@ -180,7 +180,7 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
     let mut watch = Watch::start(Source::System, &instance.nodes).await;
     let (started, before) = (Instant::now(), cpu_times(instance)?);
     terminal::to_stderr(&format!("measuring {}", counted_len(plan.rounds, "round")));
-    let (mut memory_kib, traffic) = (BTreeMap::<String, f64>::new(), load.generator.traffic());
+    let mut memory_kib = BTreeMap::<String, f64>::new();
     instance.synthetic.iter().for_each(|relay| drop(relay.take()));
     for _ in 0..plan.rounds {
         load.until_round_opens(instance, Some(&mut watch)).await?;
@@ -189,7 +189,7 @@ async fn measure_instance(plan: &Plan, instance: &mut Instance) -> Result<Window
             *most = most.max(resident_kib(process)?);
         }
     }
-    let traffic = [0, 1].map(|direction| generator.traffic()[direction] - traffic[direction]);
+    let traffic = generator.traffic_of_last(plan.rounds).ok_or("the first client has sealed nothing")?;
     let synthetic = instance.synthetic.iter().map(SyntheticRelay::take).collect();
     let (elapsed, mut cpu) = (started.elapsed(), cpu_times(instance)?);
     cpu.iter_mut().for_each(|(name, time)| *time = time.saturating_sub(before[name]));
