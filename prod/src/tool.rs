@@ -51,7 +51,7 @@ const EXIT_CODES: &str = "zipnet help COMMAND explains a command.\n\nSelect a ru
      instance runs on this machine. zipnet connects to the socket in the state folder, so run it as \
      the node's user or as root. Read-only commands also accept the node's ZIPNET_METRICS address \
      (--endpoint).\n\nExit codes: 0 success, 1 failure (refused, timed out, no answer; for health: \
-     not ready), 2 invalid arguments, 78 invalid value.";
+     not ready), 2 invalid arguments, 78 invalid or missing value.";
 
 /// The entry point of `zipnet`.
 #[must_use]

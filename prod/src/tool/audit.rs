@@ -25,7 +25,7 @@ pub(super) fn command() -> Command {
         )
         .after_help(
             "Exit codes: 0 all logs are present and nothing is violated, 1 a property is violated, 2 \
-             invalid arguments, 3 a log or part of one is missing or unreadable, 78 invalid value.",
+             invalid arguments, 3 a log or part of one is missing or unreadable, 78 invalid or missing value.",
         )
         .arg(
             Arg::new("log")

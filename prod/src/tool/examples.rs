@@ -4,8 +4,8 @@ use clap::Command;
 
 /// Each example appears in the help of the command with which it begins.
 const EXAMPLES: &[&str] = &[
-    "zipnet join descriptor.json",
-    "zipnet join descriptor.json --install-service",
+    "zipnet join descriptor.json --fingerprint DIGITS",
+    "zipnet join --install-service",
     "zipnet publish --state-dir demo/client-1 hello",
     "zipnet publish --instance acme.test --file message.txt",
     "zipnet tail --descriptor descriptor.json --skip-empty --time",
@@ -46,10 +46,14 @@ mod tests {
     use super::EXAMPLES;
     use crate::tool::command;
 
+    fn filled(example: &str) -> String {
+        example.replace("DIGITS", &"0".repeat(64))
+    }
+
     #[test]
     fn examples_parse() {
         for example in EXAMPLES {
-            if let Err(error) = command().try_get_matches_from(example.split(' ')) {
+            if let Err(error) = command().try_get_matches_from(filled(example).split(' ')) {
                 panic!("{example}\n{error}");
             }
         }
@@ -58,7 +62,8 @@ mod tests {
     #[test]
     fn examples_fit_80_columns_of_help() {
         for example in EXAMPLES {
-            let arguments = example.split(' ').chain(["--help"]);
+            let typed = filled(example);
+            let arguments = typed.split(' ').chain(["--help"]);
             let parsed = command().term_width(80).try_get_matches_from(arguments);
             let help = parsed.expect_err("clap returns the help as an error").to_string();
             assert!(help.contains(&format!("\n  {example}\n")), "{example}\n{help}");

@@ -37,7 +37,7 @@ pub(crate) fn command() -> Command {
              that joins for one message is identified as its author. Run this command at the client's own \
              machine: remote use, as over SSH, reveals the author to an observer of that connection.\
              \n\nExit codes: 0 every message \
-             landed, 1 a message did not land or no client answers, 2 invalid arguments, 78 invalid value.",
+             landed, 1 a message did not land or no client answers, 2 invalid arguments, 78 invalid or missing value.",
         )
         .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
             "Message to publish. Other users of this machine can see arguments; if omitted, each line of \

@@ -45,7 +45,7 @@ pub(super) fn command() -> Command {
             "A statement that names a new server is sent once that server takes part in rounds. If the operator's \
              history is in the folder `history` beside the descriptor, it is sent first.\n\n\
              Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all rounds, ends \
-             the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid value.",
+             the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid or missing value.",
         )
         .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))

@@ -22,7 +22,7 @@ pub(super) fn command() -> Command {
              name servers; works offline",
         )
         .after_help(
-            "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid value.",
+            "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid or missing value.",
         )
         .arg(file_argument("descriptor", "DESCRIPTOR").required(true).help("The descriptor"))
         .arg(

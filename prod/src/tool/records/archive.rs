@@ -34,7 +34,7 @@ pub(crate) fn command() -> Command {
         .about("Follow an instance and store its signed records in a folder, which any web server can serve to readers")
         .after_help(
             "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, \
-             2 invalid arguments, 78 invalid value.",
+             2 invalid arguments, 78 invalid or missing value.",
         )
         .arg(
             Arg::new("folder")

@@ -25,7 +25,7 @@ pub(crate) fn command() -> Command {
             Command::new("verify")
                 .about("Check that all servers that you name have signed each receipt, and if so print its message; works offline")
                 .after_help("Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, \
-                     78 invalid value.")
+                     78 invalid or missing value.")
                 .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files written by zipnet tail --receipts"))
                 .arg(servers.clone().help("Servers that must all have signed, separated by commas"))
                 .arg(descriptor.clone()),

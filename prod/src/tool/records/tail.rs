@@ -32,7 +32,7 @@ pub(crate) fn command() -> Command {
         )
         .after_help(
             "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds \
-             arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid value.",
+             arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid or missing value.",
         );
     let from = "First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]";
     reader::arguments(command, from)
