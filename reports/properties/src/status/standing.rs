@@ -27,8 +27,9 @@ pub(super) struct Truth {
     participants: LiteMap<(Round, LogId), BTreeSet<PeerId>>,
     /// The envelopes of each client's process, oldest first.
     envelopes: LiteMap<usize, Vec<Envelope>>,
-    /// Whether each of them was in its round, in the order in which the client got the confirmed records.
-    outcomes: LiteMap<usize, Vec<bool>>,
+    /// Whether each of them was in its round, in the order in which the client got the confirmed records. `None`
+    /// if the round's participants are not remembered.
+    outcomes: LiteMap<usize, Vec<Option<bool>>>,
     /// The clients whose last vector was for a repeat.
     repeating: LiteSet<usize>,
     /// The instances and round parameters of all processes so far.
@@ -122,7 +123,7 @@ impl Truth {
         };
 
         let is_included = self.participants.get(&round).map(|all| all.contains(&client.peer));
-        self.outcomes.entry(client.node).or_default().extend(is_included);
+        self.outcomes.entry(client.node).or_default().push(is_included);
         envelope.is_confirmed = true;
         if !self.forged.contains(record) {
             envelope.is_included = is_included;
@@ -137,7 +138,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         return Ok(());
     }
     let outcomes = truth.outcomes.get(&node).map_or(&[][..], Vec::as_slice);
-    let is_in_recent = outcomes.iter().rev().take(2).any(|is_included| *is_included);
+    let is_in_recent = outcomes.iter().rev().flatten().take(2).any(|is_included| *is_included);
     let may_be_deceived = cluster.has_had_byzantine_node() || cluster.has_had_tampering();
     let is_settled = !may_be_deceived
         && !cluster.has_faulty_node()
@@ -154,11 +155,11 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         Standing::TakingPart if !status.ready => "it is not ready",
         Standing::TakingPart if !is_in_recent => "the last records of its envelopes lack it",
         Standing::LeftOut
-            if outcomes.last() == Some(&true) && own.progress.is_stalled(now) == Some(false) =>
+            if outcomes.last() == Some(&Some(true)) && own.progress.is_stalled(now) == Some(false) =>
         {
             "the last record of its envelopes has it"
         }
-        Standing::Excluded if !outcomes.contains(&true) => "it has never been in a round",
+        Standing::Excluded if !outcomes.contains(&Some(true)) => "it has never been in a round",
         Standing::OutdatedDescriptor if truth.settings.len() == 1 && !may_be_deceived => {
             "all nodes have its parameters"
         }
