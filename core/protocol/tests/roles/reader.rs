@@ -479,3 +479,14 @@ fn a_confirmed_record_replaces_the_provisional_ones_that_contradict_it() {
         }
     }
 }
+
+#[test]
+fn only_the_log_of_the_latest_position_can_be_behind_the_start() {
+    let (mut play, records) = with_chain(1);
+    play.machine.resume_after(LOG, Round(900), Digest([7; 32]));
+    hear_signed(&mut play, &records[0]);
+    assert_eq!(play.machine.behind_start(), Some((LOG, Round(1))));
+
+    play.machine.resume_after(LogId([9; 32]), Round(5), Digest([8; 32]));
+    assert_eq!(play.machine.behind_start(), None);
+}
