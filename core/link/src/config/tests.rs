@@ -357,6 +357,18 @@ fn warnings_are_the_sentences_that_operators_read() {
 }
 
 #[test]
+fn a_comment_after_a_secret_is_warned_of_but_a_number_sign_in_a_message_is_not() {
+    let warns = |variable, value| {
+        let (_, warnings) = client(&[(variable, value)]).expect("complete");
+        warnings.iter().any(|warning| matches!(warning, Warning::TrailingComment { .. }))
+    };
+
+    assert!(warns(SECRET, "a long text secret # from the vault"));
+    assert!(!warns(SECRET, "a long text secret#1"));
+    assert!(!warns(MESSAGE, "we are # 1"));
+}
+
+#[test]
 fn a_reader_reads_the_variables_of_a_client_that_concern_it() {
     let all = env(&[(INSTANCE, "acme.mainnet"), (MIN_SERVERS, "2"), (MESSAGE, "hello"), (CADENCE, "2")]);
     let (config, warnings) = Config::reader_from_env(&all, Build::CURRENT).expect("complete");
