@@ -45,8 +45,8 @@ stage_releases() {
 }
 
 stage_faults() {
-  sweep faults scenarios/faults --seeds 6
-  # `sweeps` has seed 0.
+  # `sweeps` has seed 0 of both.
+  sweep faults scenarios/faults --seeds 1..5
   sweep regressions scenarios/regressions --seeds 1..7
   # The search for a canary's defect runs seed 0 without it.
   sweep no-defect no-defect:scenarios/canaries --seeds 1..3 --check-determinism 0
