@@ -150,8 +150,9 @@ pub(super) fn check_quota(
     counted.extend(recent.map(|((_, client), _)| client));
 
     // A snapshot can hold recent refusals that this process has not seen.
+    let has_seen_all = |first: Round| first == Round(1) && own.applied.has_whole_log || !is_recent(&first);
     let mut possible = counted.clone();
-    if own.applied.first_round.is_none_or(|first| is_recent(&first)) {
+    if !own.applied.first_round.is_some_and(has_seen_all) {
         possible.extend(all.refused.get(&own.peer).into_iter().flatten());
     }
     let truth = view.quota_used.clamp(counted.len(), possible.len());

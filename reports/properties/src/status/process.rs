@@ -92,6 +92,8 @@ pub(super) struct Applied {
     pub(super) abandoned: Vec<Opening>,
     /// How many registered clients each record that a server keeps lacks, newest first. `None` for a repeat.
     pub(super) missed: Vec<Option<u32>>,
+    /// Whether it started with an empty log, and has taken no snapshot from another server.
+    pub(super) has_whole_log: bool,
     /// The first round that it saw open.
     pub(super) first_round: Option<Round>,
     /// By server and client: the last round that had opened before the latest refusal, or 0 if it saw none.
@@ -219,7 +221,10 @@ impl Process {
             | Fact::RefusedByPeer { peer, reason: Refusal::Attestation } => {
                 self.unattested.insert(*peer);
             }
-            Fact::Opened { store, .. } => self.store = Some(*store),
+            Fact::Opened { store, last_log, .. } => {
+                self.store = Some(*store);
+                self.applied.has_whole_log = last_log.is_none();
+            }
             Fact::Leader { leader, .. } => (self.leader, self.led_at) = (*leader, now),
             Fact::Appended { .. } => self.appended_at = Some(now),
             Fact::MembersChanged { voters, stores, learners, joint, .. } => {
@@ -280,8 +285,8 @@ impl Applied {
     fn see(&mut self, fact: &Fact) {
         match (fact, &mut self.round) {
             (Fact::Restored { clients, .. }, _) => {
-                let refusals = core::mem::take(&mut self.refusals);
-                *self = Self { clients: Some(*clients), refusals, ..Self::default() };
+                let Self { has_whole_log, refusals, .. } = core::mem::take(self);
+                *self = Self { clients: Some(*clients), has_whole_log, refusals, ..Self::default() };
             }
             (Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
             (Fact::AggregatorRegistered { aggregator }, _) => self.aggregator = Some(*aggregator),

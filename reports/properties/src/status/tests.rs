@@ -122,6 +122,16 @@ fn a_refusal_in_a_snapshot_may_count_only_if_some_server_has_applied_it() {
 }
 
 #[test]
+fn a_server_with_the_whole_log_may_not_count_a_refusal_of_an_earlier_log() {
+    let (mut judge, view) = started("server-1", &[]);
+    judge.fact("server-2", Fact::ClientRefused { client: peer("client-1"), server: view.me }).unwrap();
+    judge.fact("server-1", Fact::Opened { store: StoreId(1), last_log: None, term: 0 }).unwrap();
+    judge.fact("server-1", opened(1, 1)).unwrap();
+
+    assert_eq!(possible_quotas(&judge.property, &view, Round(1)), [true, false]);
+}
+
+#[test]
 fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
     for (newest, possible) in [(16, [false, true]), (17, [true, false])] {
         let (mut judge, view) = started("server-1", &[]);
