@@ -26,7 +26,9 @@ pub(super) fn check(
     // A fingerprint also replaces a damaged copy.
     let old = folder::joined_with(folder).or_else(|error| expected.map(|_| None).ok_or(error))?;
     let is_in_use = old.as_ref().is_some_and(|old| old.fingerprint() == new.fingerprint());
-    if let Some(old) = old.filter(|_| !is_in_use) {
+    if let Some(old) = old
+        && !is_in_use
+    {
         show(&old, new);
         if expected.is_none() {
             // It omits the fingerprint, which the member must not take from the file.

@@ -51,7 +51,11 @@ impl Replays {
 
     /// Whether every round with this number is old, and one of them is not in the client's own log.
     fn is_replay(&self, client: &PeerId, round: Round, now: Time) -> bool {
-        let Some(openings) = self.opened_at.get(&round).filter(|_| self.are_possible) else { return false };
+        if !self.are_possible {
+            return false;
+        }
+        let Some(openings) = self.opened_at.get(&round) else { return false };
+
         let is_old = openings.values().all(|at| now.since(*at) >= grace::BLAME);
         let is_foreign = openings.keys().any(|log| self.own_logs.get(client) != Some(log));
         is_old && is_foreign

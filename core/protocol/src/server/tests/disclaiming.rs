@@ -13,8 +13,9 @@ fn a_promised_round_that_is_abandoned_without_a_partial_is_disclaimed() {
     let promised = play.server.committee().open().unwrap().header.clone();
     let effects = play.open_next();
     let [disclaimer] = disclaimers(&effects)[..] else { panic!("{effects:?}") };
-    let (log, round, header) = (disclaimer.log, disclaimer.round, disclaimer.header);
-    assert_eq!((log, round, header), (LOG, promised.round, promised.digest()));
+    assert_eq!(disclaimer.log, LOG);
+    assert_eq!(disclaimer.round, promised.round);
+    assert_eq!(disclaimer.header, promised.digest());
     assert!(disclaimer.verified(&Strict).is_ok() && disclaimer.server == play.cast.server(0));
     assert_reported!(1, effects, Report::Disclaimed { .. });
     // The server never signs that header again.

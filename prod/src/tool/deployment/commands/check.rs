@@ -95,7 +95,8 @@ pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
     deployment.describe(&steps, &[]);
     offers::compare(&mut deployment).await;
 
-    let (report, root) = (&deployment.report, deployment.files.root());
+    let report = &deployment.report;
+    let root = deployment.files.root();
     terminal::to_stdout(&(report.text(root, true) + &report.steps(root)));
     let waits_for_peers = matches.get_flag("peers") && report.has_open_peers();
     Ok(u8::from(!report.is_settled() || waits_for_peers))

@@ -124,7 +124,9 @@ impl Host for BenchHost {
     }
 
     fn observe(&self, event: Event) {
-        if let (Event::Core(Report::Sealed { .. }), Some(readings)) = (&event, &self.traffic_at_seals) {
+        if let Some(readings) = &self.traffic_at_seals
+            && matches!(event, Event::Core(Report::Sealed { .. }))
+        {
             lock(readings).push(self.traffic());
         }
         (self.observe)(event);
