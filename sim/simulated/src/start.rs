@@ -1,9 +1,4 @@
 //! Starts a node's process from its variables and files, and tells the properties its settings.
-//!
-//! The test in `edits` has the values and warnings that the settings must give.
-
-#[cfg(test)]
-mod edits;
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,7 @@
 //! Tests of how variables are parsed into a configuration, and of the errors and warnings that they cause.
 
+mod edits;
+
 use core::fmt;
 
 use zipnet_core::types::id::UNIVERSE;

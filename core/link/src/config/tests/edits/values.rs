@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_facts::variable as var;
-use zipnet_node::attestation::Shows;
-use zipnet_node::config::{Config, Derivation, Part, PeerAddress, content_key, parameter_settings};
 
 use super::Env;
+use crate::config::{Config, Derivation, Part, PeerAddress, content_key, parameter_settings};
+use crate::connection::attestation::Shows;
 
 /// The values by variable, without `ZIPNET_`. A name in lower case has no variable of its own. What is unset is empty.
 pub(super) type Values = BTreeMap<&'static str, String>;

@@ -5,18 +5,18 @@ mod values;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::checks::Strict;
+use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::coded::Code;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, Operators};
-use zipnet_core::types::id::{PeerId, Role};
+use zipnet_core::types::id::{PeerId, Role, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::untrusted::is_hidden;
 use zipnet_facts::variable as var;
-use zipnet_node::config::{Build, Config, ConfigError, Warning, read_files};
-use zipnet_node::descriptor::{ClientSettings, Descriptor, Required};
-use zipnet_sim_world::util::identity_of;
 
 use self::values::{Values, values_of};
+use crate::config::descriptor::{ClientSettings, Descriptor, Required};
+use crate::config::{Build, Config, ConfigError, Warning, read_files};
 
 const EDITS: &str = include_str!("edits.txt");
 
@@ -281,4 +281,9 @@ fn words(instance: &Instance, secret: &str) -> BTreeMap<&'static str, String> {
         ("coded", Descriptor { params: RoundParams::coded(Code::DEFAULT), ..plain.clone() }.text()),
     ]);
     words
+}
+
+/// The identity of a secret of 64 hexadecimal digits. Any other text stands for such a secret.
+fn identity_of(secret: &str) -> Identity {
+    Identity::from_secret(&NodeSecret::from_bytes(UniqueId::from_text(secret).0))
 }
