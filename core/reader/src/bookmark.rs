@@ -136,6 +136,16 @@ mod tests {
     }
 
     #[test]
+    fn a_provisional_round_is_given_up_once_its_signatures_can_no_longer_arrive() {
+        let mut bookmark = Bookmark::default();
+        bookmark.wait_for(CURRENT, Round(2));
+        let last_chance = 2 + Bookmark::SIGNATURES_WAITED;
+
+        assert_eq!(bookmark.confirm(position(CURRENT, last_chance)), None);
+        assert_eq!(bookmark.confirm(position(CURRENT, last_chance + 1)), Some((1, Round(2))));
+    }
+
+    #[test]
     fn a_restart_passes_the_provisional_rounds_of_an_earlier_log_but_not_of_a_later_one() {
         let mut bookmark = Bookmark::default();
         bookmark.confirm(position(OLD, 1));
