@@ -17,8 +17,9 @@ BINARY = WORK / "debug/zipnet-sim"
 LOG = WORK / "errors.txt"
 # The size of `SLOTS` in probe.rs.
 SLOTS_MAX = 1 << 16
-# A test target makes cargo choose the features of `cargo test`, with which target/debug has the dependencies.
-SIMULATOR = ["build", "--workspace", "--bin", "zipnet-sim", "--test", "verdicts"]
+# With the tests of single nodes. A test target also makes cargo choose the features of `cargo test`, with which
+# target/debug has the dependencies.
+SIMULATOR = ["build", "--workspace", "--bin", "zipnet-sim", "--test", "nodes"]
 OWNERSHIP_ERRORS = ("E0381", "E0382", "E0499", "E050", "E0597", "E0713", "E0716")
 
 Spans = dict[str, list[tuple[range, Site]]]

@@ -1,4 +1,4 @@
-"""Builds the tests of the mutated crates, those in `src` and in `tests`, and runs them with or without a mutant."""
+"""Builds the tests of the mutated crates and those of single nodes, and runs them with or without a mutant."""
 
 import os
 import re
@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from . import COPY, FOLDERS, Failure, digest, say
-from .build import cargo
+from .build import SIMULATOR, cargo
 from .suites import MEMORY_MAX, STOPPING
 
 # Property tests repeat their cases, and leave no file that would change a later run.
@@ -81,15 +81,20 @@ class Target:
 
 def prepare(pool: ThreadPoolExecutor) -> list[Target]:
     """The test binaries of the instrumented copy, the fastest first."""
-    targets = build_targets([COPY / folder for folder in FOLDERS])
+    targets = build_targets([COPY / folder for folder in FOLDERS]) + targets_of(SIMULATOR)
     list(pool.map(Target.calibrate, targets))
-    say(f"the {len(targets)} test binaries of the mutated crates pass without a mutant")
+    say(f"the {len(targets)} test binaries pass without a mutant")
     return sorted(targets, key=lambda target: target.timeout_s)
 
 
 def build_targets(folders: list[Path]) -> list[Target]:
     # Selecting packages compiles some dependencies again, but spares the tests of all other crates.
-    lines, errors = cargo(["test", "--no-run", "--tests", *(f"--package={package(folder)}" for folder in folders)])
+    return targets_of(["test", "--no-run", "--tests", *(f"--package={package(folder)}" for folder in folders)])
+
+
+def targets_of(command: list[str]) -> list[Target]:
+    """The test binaries that a cargo command builds."""
+    lines, errors = cargo(command)
     if errors:
         raise Failure("the tests of the copy do not compile:\n" + "".join(error["rendered"] for error in errors))
     targets = []

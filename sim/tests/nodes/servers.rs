@@ -1,0 +1,416 @@
+//! How a server chooses its log, follows its leader and answers its operator.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use bytes::Bytes;
+use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
+use zipnet_facts::variable as var;
+use zipnet_link::committee::consensus;
+use zipnet_link::connection::frame::{Farewell, Frame, Refusal};
+use zipnet_link::connection::transport::Channel;
+use zipnet_link::control::NoTransfer;
+use zipnet_link::event::Event;
+use zipnet_node::consensus::NodeId;
+use zipnet_node::consensus::codec::{self, Request, decode_frame};
+use zipnet_node::consensus::types::Vote;
+use zipnet_sim::network::Tap;
+use zipnet_sim::world::util::lock;
+
+use crate::take;
+use crate::testbed::{Deployment, Node, Peer, Testbed, simulate, sleep_ms, sleep_s};
+
+const OTHER_LOG: LogId = LogId([0; 32]);
+
+/// A server of the same committee with another log, which has records.
+fn rival(testbed: &Testbed) -> Peer {
+    let mut rival = testbed.peer("rival", Role::Server);
+    rival.present.log = Some(OTHER_LOG);
+    rival.present.has_records = true;
+    rival
+}
+
+fn is_restored(event: &Event) -> bool {
+    matches!(event, Event::Restored { .. })
+}
+
+/// Drops a server's requests for votes while it is switched on. Its pre-votes still succeed, so it keeps standing.
+#[derive(Default)]
+struct LostBallots(Mutex<bool>);
+
+impl LostBallots {
+    fn install(deployment: &mut Deployment) -> Arc<Self> {
+        let tap = Arc::new(Self::default());
+        for server in &mut deployment.servers {
+            server.set_tap(tap.clone());
+        }
+        tap
+    }
+
+    fn switch(&self, is_on: bool) {
+        *lock(&self.0) = is_on;
+    }
+}
+
+impl Tap for LostBallots {
+    fn sends(&self, _: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
+        let is_ballot = matches!(decode_frame(&message), Ok(codec::Frame::Request(_, Request::Vote(_))));
+        if channel == Channel::Consensus && is_ballot && *lock(&self.0) {
+            Vec::new()
+        } else {
+            vec![(channel, message)]
+        }
+    }
+
+    fn receives(&self, _: PeerId, _: Channel, _: &Bytes) -> bool {
+        true
+    }
+}
+
+fn newest_term(servers: &[Node]) -> u64 {
+    let term = |event| match event {
+        Event::Consensus(consensus::Event::Voted { term, .. }) => term,
+        _ => 0,
+    };
+    servers.iter().flat_map(Node::events).map(term).max().unwrap()
+}
+
+#[test]
+fn a_failed_election_is_repeated_within_two_election_timeouts() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3);
+        let ballots = LostBallots::install(&mut deployment);
+        let mut deployment = deployment.started().await;
+        ballots.switch(true);
+        deployment.take_leader().await.kill();
+        sleep_s(10).await;
+
+        // The election timeout is 1.5 s.
+        let before = newest_term(&deployment.servers);
+        sleep_s(30).await;
+        let elections = newest_term(&deployment.servers) - before;
+        assert!(elections >= 10, "{elections} elections");
+    });
+}
+
+#[test]
+fn a_server_that_restarts_during_an_election_has_not_caught_up() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3);
+        let ballots = LostBallots::install(&mut deployment);
+        let mut deployment = deployment.started().await;
+        ballots.switch(true);
+        deployment.take_leader().await.kill();
+        sleep_s(15).await;
+
+        let server = &mut deployment.servers[0];
+        server.restart().await;
+        sleep_s(5).await;
+        assert_eq!(server.count(is_restored), 0);
+
+        ballots.switch(false);
+        sleep_s(10).await;
+        assert_eq!(server.count(is_restored), 1);
+    });
+}
+
+#[test]
+fn a_follower_shows_a_silent_leader_before_the_election() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let leader = deployment.take_leader().await;
+        for node in [&leader, &deployment.servers[0]] {
+            let view = node.view().await;
+            assert!(view.is_leader_active && !view.leader_is_silent && view.members_settled && view.votes);
+        }
+
+        testbed.network().isolate(leader.host.index());
+        sleep_ms(2_800).await;
+        let view = deployment.servers[0].view().await;
+        assert!(view.leader == Some(leader.id()) && view.leader_is_silent && !view.is_leader_active);
+        let view = leader.view().await;
+        assert!(view.leader == Some(leader.id()) && !view.leader_is_silent && !view.is_leader_active);
+
+        sleep_s(5).await;
+        let view = leader.view().await;
+        assert!(view.leader.is_none() && !view.leader_is_silent && !view.is_leader_active);
+    });
+}
+
+#[test]
+fn leadership_goes_only_to_the_linked_voter_that_the_operator_names() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 4).started().await;
+        let leader = deployment.take_leader().await;
+        let [first, second, absent] = &mut deployment.servers[..] else { unreachable!() };
+        absent.stop().await;
+        let transfer =
+            async |from: &Node, to: &Node| from.handle().transfer_leadership(Some(to.id())).await.unwrap();
+
+        assert_eq!(transfer(first, second).await, Err(NoTransfer::NotLeader(Some(leader.id()))));
+        assert_eq!(transfer(first, &leader).await, Ok(leader.id()));
+        assert_eq!(transfer(&leader, absent).await, Err(NoTransfer::NoCandidate(Some(absent.id()))));
+        for (from, to) in [(&leader, &*first), (first, second), (second, &leader)] {
+            assert_eq!(transfer(from, to).await, Ok(to.id()));
+            sleep_s(2).await;
+            assert_eq!(from.view().await.leader, Some(to.id()));
+        }
+    });
+}
+
+#[test]
+fn a_leader_hands_over_to_a_server_that_reaches_all_voters() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let leader = deployment.take_leader().await;
+        let [hub, cut_off] = &deployment.servers[..] else { unreachable!() };
+
+        testbed.cut(&leader, cut_off);
+        sleep_s(30).await;
+        assert_eq!(leader.warnings_with("transferring leadership"), 1);
+        let link = (leader.id().min(cut_off.id()), leader.id().max(cut_off.id()));
+        for node in [&leader, hub, cut_off] {
+            let view = node.view().await;
+            assert_eq!(view.leader, Some(hub.id()));
+            assert_eq!(view.cut, [link].into());
+        }
+    });
+}
+
+#[test]
+fn a_server_with_records_reports_another_log_for_ten_minutes() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 1).started().await;
+        deployment.client.kill();
+        deployment.aggregator.kill();
+        let server = &deployment.servers[0];
+
+        assert_eq!(rival(&testbed).refusal_by(server).await, Some(Refusal::TwoLogs));
+        let _link = testbed.peer("unrelated", Role::Server).link_with(server).await;
+        sleep_s(590).await;
+        assert!(server.shows_warning("has a different log").await);
+        sleep_s(30).await;
+        assert!(!server.shows_warning("has a different log").await);
+    });
+}
+
+#[test]
+fn the_report_of_another_log_ends_when_its_server_gives_it_up() {
+    simulate(async |testbed| {
+        let deployment = Deployment::new(&testbed, 1).started().await;
+        let server = &deployment.servers[0];
+        let mut rival = rival(&testbed);
+        rival.refusal_by(server).await;
+
+        rival.present.log = server.view().await.log;
+        let _link = rival.link_with(server).await;
+        assert!(!server.shows_warning("has a different log").await);
+    });
+}
+
+#[test]
+fn a_server_gives_up_a_log_without_records_and_keeps_its_operators_orders() {
+    simulate(async |testbed| {
+        let rival = rival(&testbed);
+        let approved = testbed.machine("approved");
+        let node = testbed.server("node").started().await;
+        node.handle().approve(approved.id());
+        node.handle().allow_servers([node.id(), rival.id()].into());
+        node.handle().allow_clients([testbed.machine("client").id()].into());
+        let mut visitor = testbed.peer("visitor", Role::Client).link_with(&node).await;
+        sleep_s(1).await;
+
+        rival.refusal_by(&node).await;
+        let _link = rival.accept_link().await;
+        assert_eq!(visitor.farewell(), Some(Farewell::Yielding));
+        assert_eq!(node.count(|event| matches!(event, Event::LogYielded { other: OTHER_LOG, .. })), 1);
+
+        let view = node.view().await;
+        assert_eq!(view.log, None);
+        assert_eq!(view.appointed, Some(approved.id()));
+        assert_eq!(view.listed_clients, Some(1));
+        assert_eq!(testbed.peer("unlisted", Role::Server).refusal_by(&node).await, Some(Refusal::NotListed));
+    });
+}
+
+#[test]
+fn a_forced_log_is_never_given_up() {
+    simulate(async |testbed| {
+        let node = testbed.server("node").with(var::NEW_LOG, true).started().await;
+        sleep_s(1).await;
+        let log = node.view().await.log;
+
+        assert!(rival(&testbed).refusal_by(&node).await.is_some());
+        sleep_s(1).await;
+        assert_eq!(node.view().await.log, log);
+    });
+}
+
+#[test]
+fn a_forced_log_continues_after_a_restart_with_a_warning() {
+    simulate(async |testbed| {
+        let mut node = testbed.server("node").with(var::NEW_LOG, true).started().await;
+        sleep_s(1).await;
+        let log = node.view().await.log;
+        assert_eq!(node.warnings_with("has already started this log"), 0);
+
+        node.restart().await;
+        sleep_s(1).await;
+        assert_eq!(node.view().await.log, log);
+        assert_eq!(node.warnings_with("has already started this log"), 1);
+    });
+}
+
+#[test]
+fn a_log_that_other_settings_have_set_aside_comes_back_with_the_right_ones() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 2).started().await;
+        let log = deployment.servers[0].view().await.log;
+        let server = &mut deployment.servers[1];
+        server.set(var::BOOTSTRAP, "");
+
+        for (secret, warning, expected) in [("c4", "it was set aside", None), ("c3", "restored the log", log)]
+        {
+            testbed.network().isolate(server.host.index());
+            server.set(var::COMMITTEE_SECRET, secret.repeat(32));
+            server.restart().await;
+            sleep_s(1).await;
+            assert_eq!(server.warnings_with(warning), 1);
+            assert_eq!(server.count(|event| matches!(event, Event::Warned(_))), 1);
+            assert_eq!(server.view().await.log, expected);
+        }
+    });
+}
+
+#[test]
+fn a_new_allow_list_closes_links_but_leaves_voters_their_votes() {
+    simulate(async |testbed| {
+        let deployment = Deployment::new(&testbed, 2).started().await;
+        let [node, voter] = &deployment.servers[..] else { unreachable!() };
+        let newcomer = testbed.peer("newcomer", Role::Server);
+        let mut link = newcomer.link_with(node).await;
+
+        node.handle().allow_servers([].into());
+        sleep_s(35).await;
+        assert!(link.is_closed());
+        assert_eq!(newcomer.refusal_by(node).await, Some(Refusal::NotListed));
+        assert_eq!(
+            node.count(|event| matches!(event, Event::Unlinked { peer, .. } if *peer == voter.id())),
+            0
+        );
+
+        assert_eq!(node.warnings_with("has a vote but is not in"), 1);
+        assert!(node.shows_warning(&format!("{} has a vote but is not in", voter.id().short())).await);
+        assert!(node.rejections().iter().filter(|it| **it == ("voter", "not-listed")).count() >= 2);
+
+        node.handle().allow_servers([voter.id()].into());
+        sleep_s(16).await;
+        assert!(!node.shows_warning("has a vote but is not in").await);
+    });
+}
+
+#[test]
+fn a_server_tells_other_servers_its_voters_and_links_when_they_change() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 2);
+        deployment.servers[0].start().await;
+        let mut observer = testbed.peer("observer", Role::Server);
+        observer.present.log = deployment.servers[0].view().await.log;
+        let mut link = observer.link_with(&deployment.servers[0]).await;
+        sleep_s(2).await;
+
+        deployment.servers[1].start().await;
+        sleep_s(10).await;
+        assert_eq!(take!(link, Frame::Members { voters, .. } => voters.len()), [1, 2]);
+        assert_eq!(take!(link, Frame::Reach { servers } => servers.len()), [0, 1, 2]);
+    });
+}
+
+#[test]
+fn a_server_without_a_leader_warns_when_only_unknown_servers_speak() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 2).started().await;
+        deployment.servers[0].stop().await;
+        let node = &deployment.servers[1];
+        let mut stranger = testbed.peer("stranger", Role::Server);
+        stranger.present.log = node.view().await.log;
+        let link = stranger.link_with(node).await;
+        sleep_s(10).await;
+        assert_eq!(node.warnings_with("unknown servers claim to be members"), 0);
+
+        let id = RaftId { peer: stranger.id(), store: StoreId(1) };
+        let vote = Vote::new(9, NodeId(id));
+        let request = Request::PreVote(codec::Ballot { vote, last: None, transfer: false });
+        for _ in 0..3 {
+            link.send_bytes(
+                Channel::Consensus,
+                codec::encode_frame(&codec::Frame::Request(1, request.clone())),
+            )
+            .await;
+            sleep_s(1).await;
+        }
+        assert_eq!(node.warnings_with("unknown servers claim to be members"), 1);
+        assert_eq!(node.rejections().len(), 3);
+    });
+}
+
+#[test]
+fn unanswered_pings_to_a_standby_become_rarer() {
+    simulate(async |testbed| {
+        let standby = testbed.peer("standby", Role::Aggregator);
+        let listed = format!("{},{}", testbed.machine("aggregator").id(), standby.id());
+        let node = testbed.server("node").with(var::AGGREGATOR, listed).started().await;
+        let mut link = standby.link_with(&node).await;
+
+        // Twice a second four times, and then after 2, 4, 8 and 16 seconds.
+        sleep_s(20).await;
+        let nonces = take!(link, Frame::Ping { nonce } => nonce);
+        assert_eq!(nonces.len(), 8);
+
+        link.send(Frame::Pong { nonce: nonces[0] }).await;
+        sleep_s(2).await;
+        assert_eq!(take!(link, Frame::Ping { .. } => ()).len(), 4);
+    });
+}
+
+#[test]
+fn an_operator_can_look_up_a_client_and_a_record() {
+    simulate(async |testbed| {
+        let deployment = Deployment::new(&testbed, 1).started().await;
+        deployment.client.await_round().await;
+        let server = deployment.servers[0].handle();
+        let client = deployment.client.id();
+
+        assert_eq!(server.clients(client.short()).await, Some(vec![client]));
+        assert_eq!(server.clients("x".to_owned()).await, Some(Vec::new()));
+
+        let records = deployment.servers[0].view().await.records;
+        let oldest = records[0].round;
+        assert_eq!(server.parts(oldest).await.map(|made| made.record.record.round), Some(oldest));
+        assert!(server.parts(Round(1_000)).await.is_none());
+    });
+}
+
+#[test]
+fn a_stall_is_logged_once_with_its_cause_and_so_is_its_end() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 1).started().await;
+        let server = &deployment.servers[0];
+        server.forget_events();
+
+        deployment.aggregator.stop().await;
+        sleep_s(60).await;
+        let causes = |event| match event {
+            Event::Stalled { causes } => Some(BTreeSet::from_iter(causes.iter().map(|cause| cause.name()))),
+            _ => None,
+        };
+        let stalls = Vec::from_iter(server.events().into_iter().filter_map(causes));
+        assert!(stalls.last().unwrap().contains("aggregator-away") && stalls.len() <= 2, "{stalls:?}");
+        assert_eq!(server.count(|event| matches!(event, Event::GoesOn)), 0);
+
+        deployment.aggregator.start().await;
+        server.await_round().await;
+        sleep_s(10).await;
+        assert_eq!(server.count(|event| matches!(event, Event::GoesOn)), 1);
+    });
+}
