@@ -28,6 +28,9 @@ stage_sweeps() {
   stage_canaries
 }
 
+# Not a stage: `.ci/mutants` leaves `sweeps` out, and records these runs of it, which no other stage repeats.
+first_seeds() { sweep first-seeds scenarios/{runbooks,faults,regressions} --seed 0 --check-determinism 0; }
+
 stage_runbooks() {
   # `sweeps` has seed 0. What is made twice is also compared with a run in which no client writes.
   sweep runbooks scenarios/runbooks --seeds 1..7 --check-determinism 0.2

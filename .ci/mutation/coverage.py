@@ -103,6 +103,8 @@ def decisions(sites: list[Site], runs: list[Run], guarantees: Guarantees, tested
 
     # A run with a planted defect is meant to fail, so it does not count.
     runs = [run for run in runs if not run.has_defect]
+    # Several sweeps may make the same run.
+    runs = list({run.chain: run for run in runs}.values())
     rare = [outcome for outcome in wanted if outcome.runs(runs) < RUNS_MIN]
     tested_files = {place.path for place in guarantees.unit_tested}
     untested = [outcome for outcome in rare if outcome.number not in tested or outcome.site.file not in tested_files]

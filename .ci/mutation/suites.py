@@ -18,13 +18,14 @@ from . import COPY, WORK, Failure, digest, say, write
 from .build import BINARY, Build
 
 # Prints the arguments of each sweep instead of running it. One run of `large` costs as much as a suite, `sweeps` is a
-# short version of the other stages, `releases` needs another binary, and the runs of `steps` must fail.
+# short version of the other stages apart from `first_seeds`, `releases` needs another binary, and the runs of `steps`
+# must fail.
 LIST_SWEEPS = """
 set -eu
 . "$1"
 simulator=true
 sweep() { printf '%q ' "${@:2}"; echo; }
-for stage in $(compgen -A function stage_); do
+for stage in $(compgen -A function stage_) $(compgen -A function first_seeds); do
   case $stage in stage_large | stage_sweeps | stage_releases | stage_steps) ;; *) "$stage" ;; esac
 done
 """

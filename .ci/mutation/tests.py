@@ -59,7 +59,7 @@ def sites_of(source: str) -> list[Site]:
 
 
 def run(seed: int, *slots: int, has_defect: bool = False, cpu_s: float = 1) -> Run:
-    return Run(seed, has_defect, False, True, cpu_s, "", sum(1 << slot for slot in slots))
+    return Run(seed, has_defect, False, True, cpu_s, f"chain {seed}", sum(1 << slot for slot in slots))
 
 
 class Quiet(unittest.TestCase):
@@ -137,6 +137,13 @@ class Choices(Quiet):
         file = self.folder / "suites.sh"
         file.write_text("stage_a() { sweep a x.toml; }; stage_large() { stage_a; }; stage_sweeps() { stage_a; }")
         self.assertEqual(suites.sweeps_of(file, self.folder), [["x.toml"]])
+
+    def test_the_first_seeds_of_the_short_stage_are_recorded(self) -> None:
+        (self.folder / "x.toml").touch()
+        file = self.folder / "suites.sh"
+        file.write_text("first_seeds() { sweep a x.toml --seed 0; }; stage_a() { sweep a x.toml --seed 1; }")
+        expected = [["x.toml", "--seed", "1"], ["x.toml", "--seed", "0"]]
+        self.assertEqual(suites.sweeps_of(file, self.folder), expected)
 
     def test_a_single_run_keeps_only_its_own_flags(self) -> None:
         single = trial.single(shlex.split("a --seeds 3 --hardened --control --baseline b --layout coded"), run(2))
@@ -230,6 +237,10 @@ class Coverage(Quiet):
         self.assertEqual(coverage.decisions(found, [*runs, run(4, 2)], strict), [])
         self.assertIn("needless", coverage.decisions(found, [*runs, run(4, 2)], lenient)[0])
         self.assertIn("no decision", coverage.decisions(found, runs, Guarantees([Place("core/a.rs", "renamed")]))[-1])
+
+    def test_a_run_that_two_sweeps_make_counts_once(self) -> None:
+        found, runs = sites_of("fn a() { if b {} }"), [run(seed, 1, 2) for seed in (0, 1, 1)]
+        self.assertIn("in 2 of the runs", coverage.decisions(found, runs, Guarantees([]))[0])
 
     def test_a_unit_test_counts_only_if_it_takes_the_outcome_in_a_listed_module(self) -> None:
         found, runs = sites_of("fn a() { if b {} }"), [run(seed, 1) for seed in range(3)]
