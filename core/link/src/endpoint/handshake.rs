@@ -248,10 +248,7 @@ impl<H: Host> Endpoint<H> {
         let is_own_aggregator = (self.own.role, role) == (Role::Client, Some(Role::Aggregator))
             && matches!(reason, Refusal::Attestation | Refusal::DuplicateIdentity | Refusal::Full)
             && self.is_introduced(&peer, Role::Aggregator);
-        let is_own_relay = self.own.role == Role::Client
-            && reason == Refusal::DuplicateIdentity
-            && self.uplinks.iter().any(|relay| relay.peer == peer);
-        if is_named || self.members.contains(&peer) || is_own_aggregator || is_own_relay {
+        if is_named || self.members.contains(&peer) || is_own_aggregator {
             self.refusals.insert(peer, (reason, role, self.host.now()));
         }
         self.closed(driver, id, None);
