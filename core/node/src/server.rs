@@ -346,7 +346,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Frame::Pong { nonce: HEARTBEAT } => self.heartbeat_answered(id, peer),
             Frame::Members { log, index, voters } => self.voters_named(node, peer, log, index, voters),
             Frame::Reach { servers } if self.servers.contains_key(&peer) => {
-                self.servers.get_mut(&peer)?.reach = servers;
+                let server = self.servers.get_mut(&peer)?;
+                server.reach = servers;
+                server.has_reported = true;
                 self.reach.invalidate_search();
             }
             Frame::QuotesWanted { peers } => self.quotes_wanted(node, id, peer, &peers),

@@ -68,7 +68,7 @@ impl Reach {
     }
 
     /// The links that have been down for [`CUT_AFTER`].
-    pub(super) fn cut(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
+    fn cut(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
         let expired = self.cut.iter().filter(|(_, since)| now.since(**since) >= CUT_AFTER);
         expired.map(|(link, _)| *link).collect()
     }
@@ -165,6 +165,19 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             self.reach.set_down(now, cut);
             self.reach.searched = Some(voters);
         }
+    }
+
+    /// The cut links for the status. A server reports a lost link at once, but a new one only after a timer that may be
+    /// late. So a link counts as up if either end reports it, or if it has carried a report to this server.
+    pub(super) fn shown_cut_links(&self, now: Time) -> BTreeSet<(PeerId, PeerId)> {
+        let confirms = |reporter: &PeerId, other: &PeerId| {
+            let Some(server) = self.servers.get(reporter) else { return false };
+            if *other == self.me.peer { server.has_reported } else { server.reach.contains(other) }
+        };
+
+        let mut cut = self.reach.cut(now);
+        cut.retain(|(one, other)| !confirms(one, other) && !confirms(other, one));
+        cut
     }
 
     pub(super) fn check_state_of_reach(&self, node: &Node<W, C>, state: &consensus::State, now: Time) {

@@ -38,6 +38,8 @@ pub(super) struct LinkedServer {
     pub(super) voters: Option<(u64, BTreeSet<RaftId>)>,
     /// The servers that it is linked with.
     pub(super) reach: BTreeSet<PeerId>,
+    /// Whether it has reported them on this link, which it does as soon as its end is up.
+    pub(super) has_reported: bool,
     /// Whether the link began after the server's farewell. It may be a new process that does not know of that.
     after_farewell: bool,
 }
@@ -205,7 +207,9 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         lock(&self.routes.0).insert(id, entry.connection.clone());
         let standing = lock(&self.member).server.committee().servers().get(&peer).map(|it| it.standing);
         let after_farewell = standing == Some(AnnouncedState::Leaving);
-        self.servers.insert(peer, LinkedServer { id, voters: None, reach: BTreeSet::new(), after_farewell });
+        let server =
+            LinkedServer { id, voters: None, reach: BTreeSet::new(), has_reported: false, after_farewell };
+        self.servers.insert(peer, server);
         self.reach.linked(self.me.peer, peer);
         self.name_voters(node, connection);
         node.links.send(connection, &Frame::Reach { servers: self.reach.told.clone() });

@@ -174,7 +174,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             slow_voters: state.far.iter().map(|voter| voter.peer).collect(),
             restored: linked.filter(|id| state.restored.contains(id)).map(|id| id.peer).collect(),
             new_voters: state.members.voters.iter().filter(is_new).map(|voter| voter.peer).collect(),
-            cut_links: self.reach.cut(now),
+            cut_links: self.shown_cut_links(now),
         }
     }
 
