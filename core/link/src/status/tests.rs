@@ -2,6 +2,8 @@
 
 mod diagnosis;
 mod note_tables;
+mod servers;
+mod standings;
 
 use zipnet_core::layout::coded::Code;
 use zipnet_core::types::id::{Digest, GroupId, LogId, Role, Round};
@@ -58,6 +60,20 @@ fn included(client: View) -> View {
     View {
         attendance: Attendance { was_included: true, is_recently_included: true, ..client.attendance },
         ..client
+    }
+}
+
+/// The record of a round, as a status lists it.
+fn record(round: u64, confirmed: bool) -> RecordView {
+    RecordView {
+        log: LogId::default(),
+        round: Round(round),
+        digest: Digest::default(),
+        previous: Digest::default(),
+        participants: 4,
+        servers: Vec::new(),
+        confirmed,
+        status: None,
     }
 }
 

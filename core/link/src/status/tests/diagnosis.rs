@@ -159,6 +159,50 @@ fn a_client_reports_why_it_cannot_publish() {
 }
 
 #[test]
+fn a_client_reports_records_that_lack_it_or_their_signatures() {
+    let client = || included(View { enrolled: true, ..linked_client() });
+    let left_out = |left_out| View { attendance: Attendance { left_out, ..client().attendance }, ..client() };
+    let without_headers =
+        || View { attendance: Attendance { gets_no_headers: true, ..client().attendance }, ..client() };
+    let unconfirmed = |confirmed: &[bool]| View {
+        records: (1..).zip(confirmed).map(|(round, confirmed)| record(round, *confirmed)).collect(),
+        attendance: Attendance::default(),
+        ..client()
+    };
+    assert_causes([
+        (left_out(1), ""),
+        (left_out(2), "left-out"),
+        (View { barred: true, ..left_out(2) }, "barred, maybe-unlisted 1"),
+        (without_headers(), ""),
+        (View { finalized: STALLED, ..without_headers() }, "no-broadcast, left-out"),
+        (unconfirmed(&[false, false]), "unconfirmed"),
+        (unconfirmed(&[true, true, false]), "awaiting-inclusion"),
+        (included(unconfirmed(&[false, false])), ""),
+        (View { enrolled: false, ..unconfirmed(&[false, false]) }, "not-enrolled"),
+    ]);
+}
+
+#[test]
+fn a_peer_that_refuses_evidence_is_named_by_its_role() {
+    let refused = |view| View { unfit_for: peers(&[8]), finalized: STALLED, ..view };
+    let with_relay = |relay| View { has_relays: true, uplinks: peers(&[relay]), ..linked_client() };
+    let aggregator =
+        |relay| View { me: peer(9), role: Role::Aggregator, relays: vec![(peer(relay), None)], ..healthy() };
+    for (view, expected) in [
+        (with_relay(8), Some("relay")),
+        (with_relay(7), None),
+        (aggregator(8), Some("relay")),
+        (aggregator(7), None),
+        (View { refusing_aggregators: peers(&[8]), ..linked_client() }, Some("aggregator")),
+    ] {
+        let Some(Cause::EvidenceRefused { roles, .. }) = cause::causes(&refused(view)).pop() else {
+            panic!("the refusal is not the last cause");
+        };
+        assert_eq!(Vec::from_iter(roles), Vec::from_iter(expected.map(|role| (peer(8), role))));
+    }
+}
+
+#[test]
 fn refused_evidence_is_a_cause_only_if_it_may_explain_another() {
     let refusing = |number, mut view: View| {
         let rejection = Rejection { reason: "", have: String::new(), need: String::new(), remedy: "" };
@@ -188,6 +232,17 @@ fn a_sentence_has_a_detail_only_if_it_applies() {
     let approved = || View { configured: Some(peer(8)), appointed: Some(peer(9)), ..healthy() };
     let new_disks = || View { old_disks: peers(&[2, 3]), ..healthy() };
     let next_round = View { open: round(19, 9000, Awaits::Aggregate), ..unattended() };
+    let listing = |listed| View { listed_clients: Some(listed), min_participants: 3, ..healthy() };
+    let absent = |count| View {
+        me: peer(9),
+        role: Role::Aggregator,
+        absent: (100..).take(count).map(peer).collect(),
+        ..healthy()
+    };
+    let pending = |present: &[u8]| {
+        let pending = (100..103).map(|client| (peer(client), present.contains(&client))).collect();
+        View { admission: Admission { pending, ..Admission::default() }, ..healthy() }
+    };
     for (detail, with, without) in [
         ("waiting for clients", unattended(), next_round),
         ("1 of 4 envelopes", repeat(18), repeat(17)),
@@ -196,6 +251,10 @@ fn a_sentence_has_a_detail_only_if_it_applies() {
         ("start it again", View { linked: peers(&[2, 9]), ..unsigned(&[3]) }, unsigned(&[3])),
         ("the listed ones", View { listed: peers(&[8, 7]), ..approved() }, approved()),
         ("until it votes", new_disks(), View { leader: None, ..new_disks() }),
+        ("check that the list is complete", listing(1), listing(2)),
+        ("and 1 more", absent(17), absent(16)),
+        ("which 2 decline", View { declines: vec![(Refused::TooMany, 2)], ..absent(1) }, absent(1)),
+        ("1 of 3 pending", pending(&[100]), pending(&[100, 101])),
         ("but not here", View { with_client_list: peers(&[2]), ..healthy() }, healthy()),
     ] {
         for (view, applies) in [(with, true), (without, false)] {
