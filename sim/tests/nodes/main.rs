@@ -6,10 +6,13 @@
 
 mod addresses;
 mod attestation;
+mod clients;
 mod dialing;
 mod downloads;
 mod handshake;
+mod history;
 mod offers;
+mod readers;
 mod refusals;
 mod relays;
 mod servers;

@@ -120,6 +120,23 @@ fn a_relay_fetches_only_the_quotes_of_the_roster_for_a_client() {
 }
 
 #[test]
+fn a_relay_repeats_a_request_for_a_quote_whose_answer_was_lost() {
+    simulate(async |testbed| {
+        let (deployment, relay) = relayed(&testbed).await;
+        let mut link = testbed.peer("visitor", Role::Client).link_with(&relay).await;
+
+        testbed.network().isolate(deployment.aggregator.host.index());
+        assert_eq!(link.ask_for_quote(&deployment.servers[0]).await, None);
+        testbed.network().reset(deployment.aggregator.host.index());
+        testbed.network().rejoin(deployment.aggregator.host.index());
+        sleep_s(15).await;
+
+        let mut link = testbed.peer("later", Role::Client).link_with(&relay).await;
+        assert!(link.ask_for_quote(&deployment.servers[0]).await.is_some_and(|quote| !quote.is_empty()));
+    });
+}
+
+#[test]
 fn a_shortage_of_clients_reaches_the_clients_of_a_relay() {
     simulate(async |testbed| {
         let (mut deployment, relay) = relayed(&testbed).await;

@@ -1,12 +1,14 @@
 //! How a server chooses its log, follows its leader and answers its operator.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bytes::Bytes;
-use zipnet_core::types::id::{LogId, PeerId, RaftId, Role, Round, StoreId};
-use zipnet_facts::variable as var;
+use zipnet_core::checks::Strict;
+use zipnet_core::types::id::{LogId, RaftId, Role, Round, StoreId};
+use zipnet_facts::{ExitCode, variable as var};
 use zipnet_link::committee::consensus;
+use zipnet_link::committee::members::ServerState;
 use zipnet_link::connection::frame::{Farewell, Frame, Refusal};
 use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::NoTransfer;
@@ -14,11 +16,9 @@ use zipnet_link::event::Event;
 use zipnet_node::consensus::NodeId;
 use zipnet_node::consensus::codec::{self, Request, decode_frame};
 use zipnet_node::consensus::types::Vote;
-use zipnet_sim::network::Tap;
-use zipnet_sim::world::util::lock;
 
 use crate::take;
-use crate::testbed::{Deployment, Node, Peer, Testbed, simulate, sleep_ms, sleep_s};
+use crate::testbed::{Deployment, Loss, Node, Peer, Testbed, simulate, sleep_ms, sleep_s};
 
 const OTHER_LOG: LogId = LogId([0; 32]);
 
@@ -34,37 +34,10 @@ fn is_restored(event: &Event) -> bool {
     matches!(event, Event::Restored { .. })
 }
 
-/// Drops a server's requests for votes while it is switched on. Its pre-votes still succeed, so it keeps standing.
-#[derive(Default)]
-struct LostBallots(Mutex<bool>);
-
-impl LostBallots {
-    fn install(deployment: &mut Deployment) -> Arc<Self> {
-        let tap = Arc::new(Self::default());
-        for server in &mut deployment.servers {
-            server.set_tap(tap.clone());
-        }
-        tap
-    }
-
-    fn switch(&self, is_on: bool) {
-        *lock(&self.0) = is_on;
-    }
-}
-
-impl Tap for LostBallots {
-    fn sends(&self, _: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
-        let is_ballot = matches!(decode_frame(&message), Ok(codec::Frame::Request(_, Request::Vote(_))));
-        if channel == Channel::Consensus && is_ballot && *lock(&self.0) {
-            Vec::new()
-        } else {
-            vec![(channel, message)]
-        }
-    }
-
-    fn receives(&self, _: PeerId, _: Channel, _: &Bytes) -> bool {
-        true
-    }
+/// If only these are lost, a server's pre-votes still succeed, so it keeps standing.
+fn is_vote_request(channel: Channel, message: &Bytes) -> bool {
+    channel == Channel::Consensus
+        && matches!(decode_frame(message), Ok(codec::Frame::Request(_, Request::Vote(_))))
 }
 
 fn newest_term(servers: &[Node]) -> u64 {
@@ -79,9 +52,9 @@ fn newest_term(servers: &[Node]) -> u64 {
 fn a_failed_election_is_repeated_within_two_election_timeouts() {
     simulate(async |testbed| {
         let mut deployment = Deployment::new(&testbed, 3);
-        let ballots = LostBallots::install(&mut deployment);
+        let loss = Loss::install(&mut deployment.servers, is_vote_request);
         let mut deployment = deployment.started().await;
-        ballots.switch(true);
+        loss.begin();
         deployment.take_leader().await.kill();
         sleep_s(10).await;
 
@@ -97,9 +70,9 @@ fn a_failed_election_is_repeated_within_two_election_timeouts() {
 fn a_server_that_restarts_during_an_election_has_not_caught_up() {
     simulate(async |testbed| {
         let mut deployment = Deployment::new(&testbed, 3);
-        let ballots = LostBallots::install(&mut deployment);
+        let loss = Loss::install(&mut deployment.servers, is_vote_request);
         let mut deployment = deployment.started().await;
-        ballots.switch(true);
+        loss.begin();
         deployment.take_leader().await.kill();
         sleep_s(15).await;
 
@@ -108,7 +81,7 @@ fn a_server_that_restarts_during_an_election_has_not_caught_up() {
         sleep_s(5).await;
         assert_eq!(server.count(is_restored), 0);
 
-        ballots.switch(false);
+        loss.end();
         sleep_s(10).await;
         assert_eq!(server.count(is_restored), 1);
     });
@@ -174,6 +147,117 @@ fn a_leader_hands_over_to_a_server_that_reaches_all_voters() {
             assert_eq!(view.leader, Some(hub.id()));
             assert_eq!(view.cut, [link].into());
         }
+    });
+}
+
+#[test]
+fn a_link_counts_as_cut_until_its_other_end_confirms_it() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let leader = deployment.take_leader().await;
+        let [node, other] = &mut deployment.servers[..] else { unreachable!() };
+        other.stop().await;
+        let twin = testbed.twin(other.host.name(), Role::Server);
+        let with_leader = twin.link_with(&leader).await;
+        with_leader.send(Frame::Reach { servers: [leader.id()].into() }).await;
+        let link = twin.link_with(node).await;
+
+        sleep_s(15).await;
+        assert_eq!(node.view().await.cut, [(node.id().min(twin.id()), node.id().max(twin.id()))].into());
+        assert_eq!(leader.view().await.cut, [].into(), "one end has reported it");
+
+        // The first report on a link is from before that link.
+        link.send(Frame::Reach { servers: [leader.id()].into() }).await;
+        assert_eq!(node.view().await.cut, [].into());
+    });
+}
+
+#[test]
+fn the_status_names_a_voter_that_is_too_far_away() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let leader = deployment.take_leader().await;
+        let far = &deployment.servers[0];
+        assert_eq!(leader.view().await.far, [].into());
+
+        testbed.set_latency(&leader, far, Duration::from_secs(3));
+        sleep_s(40).await;
+        assert_eq!(leader.view().await.far, [far.id()].into());
+    });
+}
+
+#[test]
+fn distant_servers_elect_a_leader_and_keep_it() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let mut leader = deployment.take_leader().await;
+        let [one, other] = &deployment.servers[..] else { unreachable!() };
+        testbed.set_latency(one, other, Duration::from_millis(900));
+
+        leader.kill();
+        sleep_s(40).await;
+        let elected = one.view().await.leader;
+        assert!(elected.is_some() && elected == other.view().await.leader);
+
+        let term = newest_term(&deployment.servers);
+        sleep_s(30).await;
+        assert_eq!(newest_term(&deployment.servers), term);
+    });
+}
+
+#[test]
+fn a_dead_server_is_retired_only_if_it_stays_away() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 3).started().await;
+        let leader = deployment.take_leader().await;
+        let [dead, follower] = &mut deployment.servers[..] else { unreachable!() };
+        let id = dead.id();
+
+        let no_pause = async { panic!("a refusal needs no pause") };
+        assert!(leader.handle().retire(Some(id), no_pause, &Strict).await.unwrap().is_err());
+
+        dead.kill();
+        sleep_s(15).await;
+        let comes_back = async {
+            dead.start().await;
+            sleep_s(1).await;
+        };
+        assert!(leader.handle().retire(Some(id), comes_back, &Strict).await.unwrap().is_err());
+
+        dead.kill();
+        sleep_s(15).await;
+        assert!(leader.view().await.voters.contains(&id));
+        for server in [&leader, follower] {
+            assert!(server.handle().retire(Some(id), sleep_s(1), &Strict).await.unwrap().is_ok());
+        }
+        sleep_s(40).await;
+        assert_eq!(leader.view().await.servers[&id], ServerState::Retired);
+
+        leader.forget_events();
+        sleep_s(12).await;
+        assert_eq!(leader.unanswered(), [].into(), "a retired server is not dialed");
+
+        dead.start().await;
+        sleep_s(5).await;
+        assert_eq!(dead.exit().map(|exit| exit.code), Some(ExitCode::Refused));
+    });
+}
+
+#[test]
+fn a_server_reports_each_change_of_its_floor_and_warns_of_a_lower_one() {
+    simulate(async |testbed| {
+        let clients = ["one", "two", "three", "four"].map(|name| testbed.machine(name).id());
+        let list = clients[..3].iter().map(|client| format!("{client}\n"));
+        let node = testbed.server("node").with_file(var::ALLOWED_CLIENTS, String::from_iter(list));
+        let node = node.with(var::MAX_ABSENT, 0).started().await;
+
+        for count in [4, 4, 2] {
+            node.handle().allow_clients(clients[..count].iter().copied().collect());
+            sleep_s(1).await;
+        }
+        let floor = |event| if let Event::FloorChanged(floor) = event { Some(floor) } else { None };
+        assert_eq!(Vec::from_iter(node.events().into_iter().filter_map(floor)), [3, 4, 2]);
+        assert_eq!(node.warnings_with("lowers the participant floor"), 1);
     });
 }
 

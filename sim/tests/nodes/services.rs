@@ -4,9 +4,9 @@ use zipnet_core::crypto::tree::Tree;
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable as var;
-use zipnet_link::connection::frame::{Frame, Shortage, VITALS_WANTED, Vitals};
+use zipnet_link::connection::frame::{Frame, Refusal, Shortage, VITALS_WANTED, Vitals};
 use zipnet_link::event::Event;
-use zipnet_link::status::Nodes;
+use zipnet_link::status::{Awaits, Nodes};
 
 use crate::take;
 use crate::testbed::{Deployment, FakePlatform, Machine, Node, settle, simulate, sleep_s};
@@ -213,6 +213,50 @@ fn a_server_tells_only_aggregators_of_a_shortage_and_only_once() {
             sleep_s(2).await;
             assert_eq!(take!(link, Frame::Shortage(claim) => claim), expected, "{role}");
         }
+    });
+}
+
+#[test]
+fn an_aggregator_says_what_a_round_with_too_few_envelopes_waits_for() {
+    simulate(async |testbed| {
+        let mut deployment = Deployment::new(&testbed, 1);
+        deployment.servers[0].set(var::MIN_PARTICIPANTS, 2);
+        let other = testbed.client("other").with(var::BOOTSTRAP, deployment.servers[0].locator());
+        let mut other = other.started().await;
+        let deployment = deployment.started().await;
+
+        other.stop().await;
+        sleep_s(7).await;
+        let view = deployment.aggregator.view().await;
+        assert_eq!(view.open.map(|open| open.awaits), Some(Awaits::Aggregate));
+        assert_eq!(
+            deployment.client.view().await.attendance.shortage,
+            Some(Shortage { online: 1, needed: 2 })
+        );
+    });
+}
+
+#[test]
+fn an_aggregator_keeps_its_trusted_servers_and_warns_if_it_cannot() {
+    simulate(async |testbed| {
+        let is_failure =
+            |event: &Event| matches!(event, Event::FileFailed(text) if text.contains("trusted servers"));
+        let mut deployment = Deployment::new(&testbed, 1).started().await;
+        sleep_s(1).await;
+        deployment.servers[0].stop().await;
+        let aggregator = &mut deployment.aggregator;
+        aggregator.set(var::BOOTSTRAP, "");
+        let thief = testbed.twin("server-1", Role::Client);
+
+        aggregator.restart().await;
+        assert_eq!(thief.refusal_by(aggregator).await, Some(Refusal::Role));
+        assert_eq!(aggregator.count(is_failure), 0);
+
+        aggregator.stop().await;
+        aggregator.write_file("believed.redb", &"damaged".repeat(1_000));
+        aggregator.start().await;
+        assert_eq!(thief.refusal_by(aggregator).await, None);
+        assert_eq!(aggregator.count(is_failure), 1);
     });
 }
 

@@ -1,6 +1,7 @@
 //! A simulated network for production [nodes](Node) and scripted [peers](Peer).
 
 mod deployment;
+mod loss;
 mod machine;
 mod node;
 mod peer;
@@ -17,12 +18,14 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::variable as var;
 use zipnet_link::event::Event;
 use zipnet_sim::chain::{Log, NodeIndex, Recorder};
-use zipnet_sim::network::{Network, NetworkConfig, Ways};
+use zipnet_sim::network::{Model, Network, NetworkConfig, Ways};
+use zipnet_sim::random::Quantiles;
 use zipnet_sim::runtime::SimRuntime;
 use zipnet_sim::world::util::lock;
 use zipnet_sim::world::{Simulation, Sink};
 
 pub(crate) use self::deployment::Deployment;
+pub(crate) use self::loss::Loss;
 pub(crate) use self::machine::{Machine, locators};
 pub(crate) use self::node::Node;
 pub(crate) use self::peer::Peer;
@@ -95,6 +98,13 @@ impl Testbed {
 
     pub(crate) fn network(&self) -> &Network {
         self.simulation.network()
+    }
+
+    /// Sets how long a message takes in each direction between two machines.
+    pub(crate) fn set_latency(&self, one: &Machine, other: &Machine, latency: Duration) {
+        let model = Model { latency: Quantiles::new(latency, latency), ..Model::local() };
+        self.network().set_model(one.host.index(), other.host.index(), model);
+        self.network().set_model(other.host.index(), one.host.index(), model);
     }
 
     pub(crate) fn cut(&self, one: &Machine, other: &Machine) {

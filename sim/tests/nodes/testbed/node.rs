@@ -8,7 +8,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_link::config::{Build, Config, read_files};
 use zipnet_link::connection::attestation::Attestation;
 use zipnet_link::connection::transport::Address;
-use zipnet_link::control::{Exit, Handle, control};
+use zipnet_link::control::{Archive, Consumer, Exit, Handle, control};
 use zipnet_link::event::Event;
 use zipnet_link::state_files::remembered;
 use zipnet_link::status::View;
@@ -29,6 +29,8 @@ pub(crate) struct Node {
     files: BTreeMap<String, String>,
     attestation: Option<Attestation>,
     is_reader: bool,
+    archive: Option<Arc<dyn Archive>>,
+    consumer: Option<Arc<dyn Consumer>>,
     running: Option<Running>,
     events: Events,
 }
@@ -42,7 +44,18 @@ impl Node {
     pub(super) fn new(machine: Machine, role: Role, events: Events) -> Self {
         let settings = machine.required_settings(role);
         let files = BTreeMap::new();
-        Self { machine, role, settings, files, attestation: None, is_reader: false, running: None, events }
+        Self {
+            machine,
+            role,
+            settings,
+            files,
+            attestation: None,
+            is_reader: false,
+            archive: None,
+            consumer: None,
+            running: None,
+            events,
+        }
     }
 
     pub(crate) fn with(mut self, variable: &str, value: impl ToString) -> Self {
@@ -81,6 +94,16 @@ impl Node {
         self.machine.host.set_tap(Some(tap));
     }
 
+    /// Takes effect at the next start.
+    pub(crate) fn set_archive(&mut self, archive: Arc<dyn Archive>) {
+        self.archive = Some(archive);
+    }
+
+    /// Takes effect at the next start.
+    pub(crate) fn set_consumer(&mut self, consumer: Arc<dyn Consumer>) {
+        self.consumer = Some(consumer);
+    }
+
     pub(crate) async fn started(mut self) -> Self {
         self.start().await;
         self
@@ -88,7 +111,14 @@ impl Node {
 
     pub(crate) async fn start(&mut self) {
         let config = self.config();
-        let (handle, controls) = control();
+        let (handle, mut controls) = control();
+        if let Some(archive) = &self.archive {
+            controls.archive_in(Arc::clone(archive));
+        }
+        if let Some(consumer) = &self.consumer {
+            controls.read_with(Arc::clone(consumer));
+        }
+
         let program = |world| zipnet_sim_node::run(world, Defects::default(), config, controls);
         self.running = Some(Running { handle, process: self.machine.host.start(program) });
 
