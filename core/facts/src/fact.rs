@@ -288,7 +288,7 @@ facts! {
     },
     /// This server gives up a log that has no finalized round, and joins another server's log.
     LogYielded = "log-yielded" {
-        /// The log that it gives up.
+        /// The log that it gives up, or zeros if it has not received that log's id yet.
         own: LogId,
         /// The log that it joins.
         other: LogId,

@@ -80,6 +80,8 @@ enum ServerEvent {
     Leader(Option<PeerId>),
     /// Consensus cannot continue.
     Failed { fault: Fault, reason: String },
+    /// A trusted leader has sent a request that contradicts this server's vote or entries.
+    Contradicted(PeerId),
     /// A membership change that this server began has ended.
     ChangeEnded,
     /// The members have had time to receive that change, so the next one can be planned.
@@ -96,6 +98,8 @@ enum ServerEvent {
 enum Restart {
     /// It sets its log aside and joins that of the given server.
     Join(PeerAddress),
+    /// It sets aside what it has received of a log, and joins again through the same servers.
+    JoinAgain,
     /// It stores the first snapshot of the log that follows a migrated one.
     Found { voters: BTreeSet<RaftId>, retired: BTreeSet<PeerId> },
 }
@@ -138,6 +142,10 @@ pub(crate) async fn run<W: Observer, C: Checks>(
                 identity::set_aside(&host.world).await?;
                 let others = config.bootstrap.iter().filter(|named| **named != owner);
                 bootstrap = [&owner].into_iter().chain(others).cloned().collect();
+                yields = yields.saturating_add(1);
+            }
+            Restart::JoinAgain => {
+                identity::set_aside(&host.world).await?;
                 yields = yields.saturating_add(1);
             }
             Restart::Found { voters, retired } => identity::found(&host.world, me, voters, retired).await?,
@@ -382,6 +390,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 node.end.get_or_insert(Exit::broken(fault, &reason));
                 node.host.observe(Event::Fatal(reason));
             }
+            Some(ServerEvent::Contradicted(leader)) => self.contradicted(node, leader),
             Some(ServerEvent::ChangeEnded) => self.changing = false,
             Some(ServerEvent::ChangeReplicated) => self.review_membership(node),
             Some(ServerEvent::MembersChanged) => {

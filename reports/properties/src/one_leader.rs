@@ -155,7 +155,8 @@ impl Property for OneLeader {
             Some(Fact::LogStarted { log } | Fact::RoundOpened { log, .. }) => self.named(subject, *log),
             // Its earlier claims concern its own log. Its next log becomes known with its next store.
             Some(Fact::LogYielded { own, .. }) => {
-                let judged = self.named(subject, *own);
+                let has_id = *own != LogId::default();
+                let judged = if has_id { self.named(subject, *own) } else { Ok(()) };
                 self.servers.remove(&subject.peer);
                 judged
             }
@@ -312,6 +313,18 @@ mod tests {
         // Another server led the log that was given up.
         judge.fact("server-3", log_started(2)).expect("the log that was given up");
         judge.fact("server-3", leads(1, "server-3")).expect_err("another leader of its term");
+    }
+
+    #[test]
+    fn logs_that_are_given_up_without_an_id_are_not_one_log() {
+        let mut judge = Judge::new(OneLeader::default());
+        for (store, leader) in [(1, "server-1"), (2, "server-2")] {
+            judge.fact("server-3", opened(store)).expect("a disk");
+            judge.fact("server-3", leads(1, leader)).expect("the log is not known");
+            let yielded =
+                Fact::LogYielded { own: LogId::default(), other: LogId([1; 32]), store: StoreId(store) };
+            judge.fact("server-3", yielded).expect("it is still not known");
+        }
     }
 
     #[test]

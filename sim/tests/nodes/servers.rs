@@ -18,7 +18,7 @@ use zipnet_node::consensus::codec::{self, Request, decode_frame};
 use zipnet_node::consensus::types::Vote;
 
 use crate::take;
-use crate::testbed::{Deployment, Loss, Node, Peer, Testbed, simulate, sleep_ms, sleep_s};
+use crate::testbed::{Deployment, Loss, Node, Peer, Session, Testbed, locators, simulate, sleep_ms, sleep_s};
 
 const OTHER_LOG: LogId = LogId([0; 32]);
 
@@ -314,6 +314,76 @@ fn a_server_gives_up_a_log_without_records_and_keeps_its_operators_orders() {
         assert_eq!(view.appointed, Some(approved.id()));
         assert_eq!(view.listed_clients, Some(1));
         assert_eq!(testbed.peer("unlisted", Role::Server).refusal_by(&node).await, Some(Refusal::NotListed));
+    });
+}
+
+/// The peer links with the node, and sends a heartbeat as the leader of term 99.
+async fn claim_term(leader: &Peer, node: &Node) -> Session {
+    let id = RaftId { peer: leader.id(), store: StoreId(1) };
+    let vote = Vote::new_committed(99, NodeId(id));
+    let heartbeat = Request::Append { vote, prev: None, entries: Vec::new(), commit: None };
+
+    let link = leader.link_with(node).await;
+    link.send_bytes(Channel::Consensus, codec::encode_frame(&codec::Frame::Request(1, heartbeat))).await;
+    sleep_ms(500).await;
+    link
+}
+
+/// Each peer claims the same term, and is gone before the next one does.
+async fn claim_term_in_turn(leaders: &[Peer], node: &Node) {
+    for leader in leaders {
+        drop(claim_term(leader, node).await);
+    }
+}
+
+/// A server without a log, and its two bootstrap peers.
+async fn joiner(testbed: &Testbed) -> (Node, [Peer; 2]) {
+    let leaders = ["first", "second"].map(|name| testbed.peer(name, Role::Server));
+    let bootstrap = locators(&[&leaders[0], &leaders[1]]);
+    (testbed.server("node").with(var::BOOTSTRAP, bootstrap).started().await, leaders)
+}
+
+fn is_yield(event: &Event) -> bool {
+    matches!(event, Event::LogYielded { .. })
+}
+
+#[test]
+fn a_joining_server_starts_over_a_few_times_if_two_logs_have_leaders_in_one_term() {
+    simulate(async |testbed| {
+        let (node, leaders) = joiner(&testbed).await;
+
+        for expected in [1, 2, 3, 3] {
+            claim_term_in_turn(&leaders, &node).await;
+            assert_eq!(node.count(is_yield), expected);
+        }
+    });
+}
+
+#[test]
+fn a_joining_server_stays_with_a_leader_that_is_still_linked() {
+    simulate(async |testbed| {
+        let (node, [first, second]) = joiner(&testbed).await;
+
+        let _followed = claim_term(&first, &node).await;
+        let _refused = claim_term(&second, &node).await;
+
+        assert_eq!(node.rejections(), [("consensus", "contradiction")]);
+        assert_eq!(node.count(is_yield), 0);
+    });
+}
+
+#[test]
+fn a_member_keeps_its_log_if_two_servers_claim_one_term() {
+    simulate(async |testbed| {
+        let leaders = ["first", "second"].map(|name| testbed.peer(name, Role::Server));
+        let node = testbed.server("node").started().await;
+        node.handle().allow_servers([node.id(), leaders[0].id(), leaders[1].id()].into());
+        sleep_s(1).await;
+
+        claim_term_in_turn(&leaders, &node).await;
+
+        assert!(node.rejections().contains(&("consensus", "contradiction")));
+        assert_eq!(node.count(is_yield), 0);
     });
 }
 

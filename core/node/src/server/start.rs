@@ -210,11 +210,11 @@ fn on_event<H: Host>(host: H, mailbox: Mailbox<H, ServerEvent>) -> consensus::On
     Arc::new(move |event| {
         let mail = match &event {
             consensus::Event::Refused { from, refusal } => {
-                return host.observe(Event::Rejected {
-                    kind: "consensus",
-                    reason: refusal.name(),
-                    peer: from.peer,
-                });
+                host.observe(Event::Rejected { kind: "consensus", reason: refusal.name(), peer: from.peer });
+                if *refusal == consensus::Refusal::Contradiction {
+                    mailbox.send(ServerEvent::Contradicted(from.peer));
+                }
+                return;
             }
             consensus::Event::Leader { leader, .. } => {
                 Some(ServerEvent::Leader(leader.map(|leader| leader.peer)))

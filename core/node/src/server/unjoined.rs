@@ -1,15 +1,16 @@
-//! A server without a log: when it founds one, and the warnings while it waits.
+//! A server without a log: when it founds one or joins again, and the warnings while it waits.
 
 use core::mem::{self, Discriminant};
 use std::collections::BTreeSet;
 
 use zipnet_core::checks::Checks;
-use zipnet_core::types::id::{PeerId, RaftId};
+use zipnet_core::types::id::{LogId, PeerId, RaftId};
 use zipnet_core::types::time::Time;
 use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::host::Host;
 
 use super::{Restart, ServerDriver, ServerEvent};
+use crate::admit::YIELDS_MAX;
 use crate::consensus::State;
 use crate::event::{Event, Observer};
 use crate::host::Node;
@@ -105,6 +106,23 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         if let Some(text) = self.founding.advance(now, next).filter(|_| !node.is_unlisted()) {
             node.host.observe(Event::Warned(text));
         }
+    }
+
+    /// A joining server may have followed a leader whose log has yielded since. The vote that it has stored would make
+    /// it refuse the other log's leader for a whole term, so it yields too.
+    pub(super) fn contradicted(&mut self, node: &mut Node<W, C>, leader: PeerId) {
+        let (_, voters) = self.raft.voters();
+        let is_founder = self.is_forced || !self.founding.voters.is_empty();
+        let is_joining = self.log().is_none() && !is_founder && !voters.contains(&self.me);
+        let followed = self.raft.state().leader;
+        let is_followed_linked = self.servers.values().any(|server| Some(server.id) == followed);
+        if !is_joining || is_followed_linked || self.yields >= YIELDS_MAX {
+            return;
+        }
+
+        let other = node.links.hello(&leader).and_then(|hello| hello.log).unwrap_or_default();
+        node.host.observe(Event::LogYielded { own: LogId::default(), other, store: self.me.store });
+        self.restart(node, Restart::JoinAgain);
     }
 
     /// Whether this server withholds its vote and accepts only a log until it has written a first entry itself. See
