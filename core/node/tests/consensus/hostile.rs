@@ -535,6 +535,21 @@ fn a_node_that_is_busy_says_nothing_of_what_it_has() {
 }
 
 #[test]
+fn a_node_that_is_too_busy_for_a_snapshot_says_so() {
+    block_on(async {
+        let (group, node) = followed_puppet().await;
+        let vote = leader_vote(5, 1);
+        let request = snapshot(vote, at(5, 50), members(&[1, 2]), &[vec![1]]);
+        drop(group.take_heard(1));
+
+        assert_eq!(send(&node, 1, request.clone()), Ok(()));
+        assert_eq!(send(&node, 1, request), Err(Refusal::Busy));
+
+        assert_eq!(eventually_heard(&group, 1, 2).await, [Reply::Failed, Reply::SnapshotInstalled(vote)]);
+    });
+}
+
+#[test]
 fn a_leader_sends_no_heavy_entries_before_the_peer_has_what_they_go_on_from() {
     block_on(async {
         let group = Group::start(1).await;

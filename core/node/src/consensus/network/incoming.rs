@@ -75,13 +75,13 @@ impl<T: Transport> Rpc<T> {
                 let channel = channel(&request);
                 // Without a reply, the leader would assume a slow path and back off for minutes.
                 let busy = || {
-                    if has_entries(&request) {
+                    if channel == Channel::Bulk {
                         self.reply(from, channel, number, Reply::Failed);
                     }
                     Refusal::Busy
                 };
                 let installing = match &request {
-                    Request::Snapshot(..) => Some(Installing::begin(self).ok_or(Refusal::Busy)?),
+                    Request::Snapshot(..) => Some(Installing::begin(self).ok_or_else(busy)?),
                     _ if has_entries(&request) && self.is_installing() => return Err(busy()),
                     _ => None,
                 };
