@@ -56,6 +56,11 @@ async fn offer_archive(aggregator: &Peer) -> Session {
     link
 }
 
+async fn answer_ping(link: &mut Session) {
+    let [nonce] = take!(link, Frame::Ping { nonce } => nonce).try_into().unwrap();
+    link.send(Frame::Pong { nonce }).await;
+}
+
 #[test]
 fn chunks_are_requested_one_at_a_time() {
     simulate(async |testbed| {
@@ -134,10 +139,25 @@ fn each_link_has_five_seconds_to_offer_an_archive() {
         drop(first);
         let mut second = aggregator.accept_link().await;
         sleep_s(4).await;
+        answer_ping(&mut second).await;
         assert_eq!(download.result(), None);
         sleep_s(2).await;
         assert_eq!(download.result(), Some(Chunk::NotFound));
         assert_eq!(take_requests(&mut second), []);
+    });
+}
+
+#[test]
+fn a_silent_link_does_not_show_that_there_is_no_archive() {
+    simulate(async |testbed| {
+        let (client, aggregator) = client_with_aggregator(&testbed).await;
+        let _link = aggregator.accept_link().await;
+        let mut download = Download::begin(&client, "a").await;
+
+        sleep_s(29).await;
+        assert_eq!(download.result(), None);
+        sleep_s(2).await;
+        assert_eq!(download.result(), Some(Chunk::Unavailable));
     });
 }
 

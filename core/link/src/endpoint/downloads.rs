@@ -20,6 +20,8 @@ use crate::host::Host;
 const SILENCE: Duration = Duration::from_secs(30);
 /// How long a request waits for a linked peer to offer an archive. A slow handshake must not use up this time.
 const OFFER_WAIT: Duration = Duration::from_secs(5);
+/// The nonce of the ping to a peer that has offered no archive. An offer would arrive before the answer.
+const ARCHIVE_PROBE: u64 = u64::from_be_bytes(*b"archive?");
 
 #[derive(Debug, Default)]
 pub(super) struct Downloads {
@@ -27,10 +29,18 @@ pub(super) struct Downloads {
     waiting: VecDeque<Request>,
     /// Where and when the first one was requested.
     asked: Option<(ConnectionId, Time)>,
-    /// Where and since when a request has waited for an offer.
-    unoffered: Option<(ConnectionId, Time)>,
+    unoffered: Option<Unoffered>,
     /// The number of the last request.
     number: u32,
+}
+
+/// A link on which a request has waited for an offer.
+#[derive(Debug)]
+struct Unoffered {
+    link: ConnectionId,
+    since: Time,
+    /// Whether the peer has answered a ping. Until then, the link may be dead.
+    is_alive: bool,
 }
 
 #[derive(Debug)]
@@ -44,6 +54,12 @@ struct Request {
 impl Downloads {
     pub(super) fn is_idle(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    pub(super) fn pong_received(&mut self, id: ConnectionId) {
+        if let Some(unoffered) = self.unoffered.as_mut().filter(|unoffered| unoffered.link == id) {
+            unoffered.is_alive = true;
+        }
     }
 
     fn finish(&mut self, now: Time, chunk: Chunk) {
@@ -126,15 +142,29 @@ impl<H: Host> Endpoint<H> {
                     (self.downloads.number, self.downloads.asked) = (request, Some((id, now)));
                 }
                 Some((id, false)) => {
-                    self.downloads.unoffered.take_if(|(earlier, _)| *earlier != id);
-                    if now.since(self.downloads.unoffered.get_or_insert((id, now)).1) < OFFER_WAIT {
-                        return;
-                    }
-                    self.downloads.finish(now, Chunk::NotFound);
+                    let Some(chunk) = self.await_offer(id, now) else { return };
+                    self.downloads.finish(now, chunk);
                 }
                 None if peer.is_some() => self.downloads.finish(now, Chunk::Unavailable),
                 None => return,
             }
+        }
+    }
+
+    /// The result of a request on a link that has brought no offer, or `None` while one may still come.
+    fn await_offer(&mut self, link: ConnectionId, now: Time) -> Option<Chunk> {
+        let Some(unoffered) = self.downloads.unoffered.as_ref().filter(|unoffered| unoffered.link == link)
+        else {
+            self.links.send(link, &Frame::Ping { nonce: ARCHIVE_PROBE });
+            self.downloads.unoffered = Some(Unoffered { link, since: now, is_alive: false });
+            return None;
+        };
+
+        let waited = now.since(unoffered.since);
+        if unoffered.is_alive {
+            (waited >= OFFER_WAIT).then_some(Chunk::NotFound)
+        } else {
+            (waited >= SILENCE).then_some(Chunk::Unavailable)
         }
     }
 }

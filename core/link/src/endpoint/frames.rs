@@ -154,6 +154,7 @@ impl<H: Host> Endpoint<H> {
             Frame::Welcome => self.welcomed(driver, id),
             Frame::Ping { nonce } => self.links.send(id, &Frame::Pong { nonce }),
             Frame::Pong { nonce } => {
+                self.downloads.pong_received(id);
                 let mut orders = Vec::new();
                 self.duplicates.answer(peer, id, nonce, &mut orders);
                 self.obey(driver, orders);
