@@ -8,7 +8,7 @@ use zipnet_link::connection::transport::Channel;
 
 use crate::downloads::{content, range, take_requests};
 use crate::take;
-use crate::testbed::{Deployment, FakePlatform, Node, Session, Testbed, simulate, sleep_s};
+use crate::testbed::{Deployment, FakePlatform, Node, Session, Testbed, simulate, sleep_ms, sleep_s};
 
 /// A relay, and its link with a scripted aggregator.
 async fn relay_with_aggregator(testbed: &Testbed) -> (Node, Session) {
@@ -150,6 +150,21 @@ fn a_shortage_of_clients_reaches_the_clients_of_a_relay() {
         assert_eq!(take!(early, Frame::Shortage(claim) => claim).pop(), Some(shortage));
         assert_eq!(take!(late, Frame::Shortage(claim) => claim), [shortage]);
         assert_eq!(deployment.client.view().await.attendance.shortage, shortage);
+    });
+}
+
+#[test]
+fn a_client_shows_no_relay_as_soon_as_its_link_is_gone() {
+    simulate(async |testbed| {
+        let (deployment, mut relay) = relayed(&testbed).await;
+        assert_eq!(deployment.client.view().await.relay, Some(relay.id()));
+
+        relay.stop().await;
+        while deployment.client.view().await.linked.contains(&relay.id()) {
+            sleep_ms(1).await;
+        }
+
+        assert_eq!(deployment.client.view().await.relay, None);
     });
 }
 

@@ -197,6 +197,12 @@ impl<H: Host> ClientDriver<H> {
         }
     }
 
+    /// The relay that the client's envelopes take.
+    fn relay(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
+        let rank = self.routing.as_ref()?.in_use()?;
+        endpoint.uplinks.get(rank).map(|relay| relay.peer)
+    }
+
     /// The links with servers, if the client has found its aggregator. It needs servers for nothing else.
     fn spare_servers(&self, endpoint: &Endpoint<H>) -> Vec<ConnectionId> {
         let is_found = endpoint.links.peers(Role::Aggregator).next().is_some()
@@ -555,8 +561,7 @@ impl<H: Host> Peers<H> for ClientDriver<H> {
     }
 
     fn upstream(&self, endpoint: &Endpoint<H>) -> Option<PeerId> {
-        let relay = self.routing.as_ref().and_then(|routing| endpoint.uplinks.get(routing.in_use()?));
-        relay.map(|relay| relay.peer).or(self.runner.machine.named_aggregator())
+        self.relay(endpoint).or(self.runner.machine.named_aggregator())
     }
 
     fn uplinks_to_dial(&self, now: Time) -> usize {
@@ -624,7 +629,8 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             linked: endpoint.linked_listeners(),
             routing: self.routing.as_ref().map(|routing| RoutingView {
                 relays: endpoint.uplinks.iter().map(|relay| relay.peer).collect(),
-                in_use: routing.in_use().and_then(|rank| endpoint.uplinks.get(rank)).map(|relay| relay.peer),
+                // The route follows a lost link only at the next housekeeping.
+                in_use: self.relay(endpoint).filter(|relay| endpoint.links.is_linked(relay)),
                 has_tried_aggregator: routing.has_tried_aggregator(now),
             }),
             disconnected_for: self.warnings.disconnected_for(endpoint, now),
