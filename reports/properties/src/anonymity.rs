@@ -76,7 +76,8 @@ pub struct Anonymity {
     /// By client and request: the series in which it was sealed last, and the headers. A deadline reports an outcome
     /// during a series, so these need not include the first one.
     sealed: BTreeMap<(PeerId, RequestId), (Digest, Vec<Digest>)>,
-    writers: LiteMap<PeerId, Writer>,
+    /// By node, because two machines may have one identity.
+    writers: LiteMap<usize, Writer>,
     senders: Senders,
     promises: Promises,
     guessers: Guessers,
@@ -167,12 +168,12 @@ impl Property for Anonymity {
             self.sealed.retain(|(client, _), _| *client != subject.peer);
         }
         match subject.role {
-            Role::Client => self.senders.see(subject.peer, seen),
+            Role::Client => self.senders.see(subject.node, seen),
             Role::Server => self.promises.see(subject.peer, seen),
             Role::Aggregator => {}
         }
         if subject.role == Role::Client && !self.liars.contains(&subject.peer) {
-            let writer = self.writers.entry(subject.peer).or_default();
+            let writer = self.writers.entry(subject.node).or_default();
             writer.see(seen).map_err(|what| format!("{} {what}", subject.name))?;
         }
         match seen {
@@ -216,7 +217,7 @@ impl Anonymity {
         let pads = mixed.pads.to_vec();
         match mixed.what {
             Mixture::Envelope { payload } => {
-                let sender = self.senders.sealed(&subject.peer, mixed.header, payload.is_some());
+                let sender = self.senders.sealed(subject.node, mixed.header, payload.is_some());
                 let body = *blake3::hash(mixed.body).as_bytes();
                 trace.envelopes.push(Envelope { client: subject.peer, body, pads, sender });
                 Ok(())

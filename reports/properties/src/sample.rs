@@ -103,8 +103,17 @@ impl<P: Checker> Judge<P> {
 
     /// A client's machine takes a step.
     pub(super) fn step(&mut self, name: &str, input: client::Input, effects: &Outbox) -> Result<(), String> {
+        self.step_at(&subject(name), input, effects)
+    }
+
+    pub(super) fn step_at(
+        &mut self,
+        subject: &Subject,
+        input: client::Input,
+        effects: &Outbox,
+    ) -> Result<(), String> {
         let input = &step::Input::Client(input);
-        self.see(name, Seen::Step(Step::Took { now: self.now, input, effects, wakes: Time::NEVER }))
+        self.see_at(subject, Seen::Step(Step::Took { now: self.now, input, effects, wakes: Time::NEVER }))
     }
 
     /// A server's machine takes a step.

@@ -3,7 +3,7 @@
 use litemap::LiteMap;
 use zipnet_core::machine::{Effect, Job, Outcome, Report};
 use zipnet_core::step::{Input, Step};
-use zipnet_core::types::id::{PeerId, Round};
+use zipnet_core::types::id::Round;
 use zipnet_core::{client, wire::message::Header};
 use zipnet_link::config::Part;
 
@@ -28,9 +28,9 @@ pub(super) struct Sender {
     pub(super) writes: bool,
 }
 
-/// The latest process of each client.
+/// The latest process of each client, by node.
 #[derive(Debug, Default)]
-pub(super) struct Senders(LiteMap<PeerId, Client>);
+pub(super) struct Senders(LiteMap<usize, Client>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Client {
@@ -42,16 +42,16 @@ struct Client {
 }
 
 impl Senders {
-    pub(super) fn see(&mut self, peer: PeerId, seen: Seen<'_>) {
+    pub(super) fn see(&mut self, node: usize, seen: Seen<'_>) {
         if let Seen::Configured(config) = seen
             && let Part::Client(part) = &config.part
         {
             let settings =
                 Settings { cadence: part.cadence, floor: part.min_participants, delay: part.send_delay };
-            self.0.insert(peer, Client { settings, ..Client::default() });
+            self.0.insert(node, Client { settings, ..Client::default() });
         }
         let Seen::Step(Step::Took { input: Input::Client(input), effects, .. }) = seen else { return };
-        let Some(client) = self.0.get_mut(&peer) else { return };
+        let Some(client) = self.0.get_mut(&node) else { return };
         client.waiting += u32::from(matches!(input, client::Input::Publish { .. }));
         for effect in effects.iter() {
             let has_left = match effect {
@@ -69,8 +69,8 @@ impl Senders {
     }
 
     /// Describes the envelope that a client has just made.
-    pub(super) fn sealed(&self, peer: &PeerId, header: &Header, writes: bool) -> Sender {
-        let Client { settings, waited, .. } = self.0.get(peer).copied().unwrap_or_default();
+    pub(super) fn sealed(&self, node: usize, header: &Header, writes: bool) -> Sender {
+        let Client { settings, waited, .. } = self.0.get(&node).copied().unwrap_or_default();
         let is_due = header.round.0.is_multiple_of(settings.cadence.max(1).into());
         let may_write = is_due && header.min_participants >= settings.floor;
         Sender { settings, may_write, has_message: waited == Some(header.round), writes }

@@ -195,7 +195,8 @@ mod tests {
 
     use super::super::Anonymity;
     use super::*;
-    use crate::sample::{Judge, first_header, repeat_header};
+    use crate::observation::Subject;
+    use crate::sample::{Judge, first_header, peer, repeat_header, subject};
 
     const BOTH: [&str; 2] = ["client-1", "client-2"];
     const MESSAGE: (u64, Option<&[u8]>) = (15, Some(b"a"));
@@ -284,15 +285,24 @@ mod tests {
         violated(judge.seal("client-1", &repeat_header(2, 1, 9), COVER), "before it sealed the repeat");
     }
 
+    fn seals_cover(judge: &mut Judge<Anonymity>, header: Header) -> Result<(), String> {
+        let (payload, mut effects) = (Payload::blank(&header.params), Outbox::new());
+        let job = Job::SealCoded { header: header.into(), epoch: Epoch(1), payload, lot: None, cover: true };
+        effects.push(Effect::Work(job));
+        judge.step("client-1", ClientInput::ParticipantFloor(1), &effects)
+    }
+
+    #[test]
+    fn a_message_waits_on_one_machine_even_if_another_has_its_identity() {
+        let mut judge = judge();
+        let twin = Subject { peer: peer("client-1"), ..subject("client-2") };
+        let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };
+        judge.step_at(&twin, publish, &Outbox::new()).expect("the twin has a message");
+        seals_cover(&mut judge, first_header(2)).expect("this machine has none");
+    }
+
     #[test]
     fn a_first_round_holds_no_message_back() {
-        let seals_cover = |judge: &mut Judge<Anonymity>, header: Header| {
-            let (payload, mut effects) = (Payload::blank(&header.params), Outbox::new());
-            let job =
-                Job::SealCoded { header: header.into(), epoch: Epoch(1), payload, lot: None, cover: true };
-            effects.push(Effect::Work(job));
-            judge.step("client-1", ClientInput::ParticipantFloor(1), &effects)
-        };
         let mut judge = judge();
         seals_cover(&mut judge, first_header(2)).expect("it has no message");
         let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };

@@ -3,11 +3,11 @@
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Abandonment, Outcome};
-use zipnet_core::types::id::{Epoch, GroupId, LogId, RegistryVersion, Role};
+use zipnet_core::types::id::{Epoch, GroupId, LogId, RegistryVersion};
 use zipnet_core::wire::message::{ClientSet, Header, Previous, RosterServer};
 use zipnet_facts::RoundEnd;
 
-use super::super::sample::{lines_lost, peer, started};
+use super::super::sample::{lines_lost, peer, started, subject};
 use super::*;
 
 const LOG: LogId = LogId([1; 32]);
@@ -36,9 +36,7 @@ impl Play {
     }
 
     fn see(&mut self, name: &str, seen: Seen<'_>) -> Going {
-        let role = if name.starts_with("client") { Role::Client } else { Role::Server };
-        let liar = self.liars.contains(name);
-        let subject = Subject { node: 0, name: name.to_owned(), peer: peer(name), role, liar };
+        let subject = Subject { liar: self.liars.contains(name), ..subject(name) };
         self.property.see(Time::default(), &subject, seen)
     }
 
