@@ -150,6 +150,10 @@ fn check_lists(
         return Ok(());
     }
     for other in own.links.keys().filter_map(|peer| all.process_of(peer)).filter(|it| !it.was_hindered) {
+        // The link may still be that of an earlier process.
+        if !other.links.contains_key(&own.peer) {
+            continue;
+        }
         let is_member = view.voters.contains(&other.peer) || view.roster.contains(&other.peer);
         if is_member || named.contains(&other.peer) {
             let what = format!("whether {} has a list that it lacks", other.name);

@@ -55,6 +55,20 @@ fn a_status_lists_the_links_that_its_node_has() {
 }
 
 #[test]
+fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
+    for (is_linked, holds) in [(true, false), (false, true)] {
+        let (mut judge, view) = started("server-1", &["server-2"]);
+        start(&mut judge, "server-2");
+        if is_linked {
+            judge.fact("server-2", Fact::Linked { peer: peer("server-1"), role: Role::Server }).unwrap();
+        }
+
+        let view = View { with_server_list: [peer("server-2")].into(), ..view };
+        assert_eq!(judge.see("server-1", Seen::Status(&view)).is_ok(), holds);
+    }
+}
+
+#[test]
 fn a_leader_may_be_outdated_only_for_a_moment() {
     let (mut judge, view) = started("server-1", &[]);
     let leader =
