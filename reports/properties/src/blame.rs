@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 use litemap::LiteMap;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
 
@@ -59,6 +60,8 @@ pub(crate) struct BlameChecker {
     finalized: LiteMap<PeerId, Round>,
     /// Until when each server had pending clients, for which it may withhold a partial.
     pending_until: LiteMap<PeerId, Time>,
+    /// When each aggregator last refused a roster while a server had a fault. It folds no round of such a roster.
+    roster_refused_at: LiteMap<PeerId, Time>,
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -83,8 +86,11 @@ impl BlameChecker {
             && pins.is_some_and(|pins| pins.contains(peer) || self.stated.contains(peer));
         let may_withhold = cause == "missing-partial"
             && self.pending_until.get(peer).is_some_and(|until| now.since(*until) < grace::BLAME);
+        let lacks_server = cause == "no-aggregate"
+            && self.roster_refused_at.get(peer).is_some_and(|at| now.since(*at) < grace::BLAME);
         let is_explained = is_wrong_pin
             || may_withhold
+            || lacks_server
             || cause == "declines" && self.replays.has_misled(&subject.peer)
             || cluster.is_peer_faulty(peer)
             || self.mismatched.contains(&(subject.peer, *peer));
@@ -164,6 +170,11 @@ impl Checker for BlameChecker {
                     reason: Refusal::Universe | Refusal::Instance | Refusal::GroupProof,
                 },
             ) => _ = self.mismatched.insert((subject.peer, *peer)),
+            Seen::Fact(Fact::Refused { reason: Refused::WrongRoster, .. })
+                if subject.role == Role::Aggregator && cluster.has_faulty_server() =>
+            {
+                self.roster_refused_at.insert(subject.peer, now);
+            }
             Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) => {
                 self.finalized.insert(subject.peer, end.round);
             }
@@ -198,8 +209,6 @@ mod tests {
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::types::id::{Digest, LogId};
     use zipnet_facts::Stall;
-
-    use zipnet_core::types::refused::Refused;
 
     use super::super::sample::{Judge, LOG, opened, peer, record, started};
     use super::*;
@@ -282,6 +291,50 @@ mod tests {
                 is_excused,
                 "r{declined} after sealing in {own_log:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_recent_round_hides_no_replay_once_the_client_has_sealed_a_later_one() {
+        let mut judge = judge(Duration::ZERO);
+        judge.see("aggregator", Seen::Repeats).unwrap();
+        judge.fact("server-1", opened(1, 1)).unwrap();
+        judge.pass(grace::BLAME);
+
+        let log = LogId([9; 32]);
+        let mut reopened = opened(1, 1);
+        if let Fact::RoundOpened { log: its_log, .. } = &mut reopened {
+            *its_log = log;
+        }
+        judge.fact("server-1", reopened).unwrap();
+        for (sealed, is_excused) in [(1, false), (2, true)] {
+            let round = Round(sealed);
+            judge
+                .fact("client-1", Fact::Sealed { log, round, header: Digest::default(), servers: Vec::new() })
+                .unwrap();
+            let untrusted = Fact::HeaderUntrusted { round: Round(1), reason: Refused::PinMissing };
+            judge.fact("client-1", untrusted).unwrap();
+            assert_eq!(judge.fact("client-1", stalled("declines", "server-2")).is_ok(), is_excused);
+        }
+    }
+
+    #[test]
+    fn an_aggregator_may_refuse_a_roster_only_while_a_server_has_a_fault() {
+        for has_fault in [false, true] {
+            let mut judge = judge(Duration::ZERO);
+            judge.see("aggregator", started()).unwrap();
+            judge.pass(grace::BLAME);
+            if has_fault {
+                judge.see("server-2", Seen::Hindered { over: false }).unwrap();
+            }
+
+            let refused = Fact::Refused { kind: "live".into(), reason: Refused::WrongRoster, from: None };
+            judge.fact("aggregator", refused).unwrap();
+            let report = || stalled("no-aggregate", "aggregator");
+            assert_eq!(judge.fact("server-1", report()).is_ok(), has_fault);
+
+            judge.pass(grace::BLAME);
+            judge.fact("server-1", report()).expect_err("the refusal is long past");
         }
     }
 

@@ -17,8 +17,8 @@ pub(super) struct Replays {
     are_possible: bool,
     /// When a round with this number was last opened in each log.
     opened_at: BTreeMap<Round, LiteMap<LogId, Time>>,
-    /// The log in which each client's process has sealed last.
-    own_logs: BTreeMap<PeerId, LogId>,
+    /// The log and round for which each client's process has sealed last.
+    last_sealed: BTreeMap<PeerId, (LogId, Round)>,
     misled: BTreeSet<PeerId>,
 }
 
@@ -33,13 +33,13 @@ impl Replays {
                 self.misled.insert(subject.peer);
             }
             Seen::Fact(Fact::HeaderUntrusted { .. }) => _ = self.misled.remove(&subject.peer),
-            Seen::Fact(Fact::Sealed { log, .. }) => {
+            Seen::Fact(Fact::Sealed { log, round, .. }) => {
                 self.misled.remove(&subject.peer);
-                self.own_logs.insert(subject.peer, *log);
+                self.last_sealed.insert(subject.peer, (*log, *round));
             }
             Seen::Started(_) => {
                 self.misled.remove(&subject.peer);
-                self.own_logs.remove(&subject.peer);
+                self.last_sealed.remove(&subject.peer);
             }
             _ => {}
         }
@@ -49,15 +49,19 @@ impl Replays {
         self.misled.contains(client)
     }
 
-    /// Whether every round with this number is old, and one of them is not in the client's own log.
+    /// Whether every round with this number is old or behind the client, and one of them is not in the client's own log.
     fn is_replay(&self, client: &PeerId, round: Round, now: Time) -> bool {
         if !self.are_possible {
             return false;
         }
         let Some(openings) = self.opened_at.get(&round) else { return false };
 
-        let is_old = openings.values().all(|at| now.since(*at) >= grace::BLAME);
-        let is_foreign = openings.keys().any(|log| self.own_logs.get(client) != Some(log));
+        let last_sealed = self.last_sealed.get(client);
+        let is_own = |log: &LogId| last_sealed.is_some_and(|(own, _)| own == log);
+        let is_passed = |log: &LogId| is_own(log) && last_sealed.is_some_and(|(_, sealed)| round < *sealed);
+
+        let is_old = openings.iter().all(|(log, at)| is_passed(log) || now.since(*at) >= grace::BLAME);
+        let is_foreign = !openings.keys().all(is_own);
         is_old && is_foreign
     }
 }
