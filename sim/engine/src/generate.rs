@@ -600,6 +600,7 @@ impl Committee {
             return true;
         }
         let clients = self.clients().len();
+        self.await_refusal(clients - 1);
         self.change(
             "pardon",
             &format!("{} stops refusing {}, so it comes back some rounds later.", name(node), name(client)),
@@ -608,6 +609,19 @@ impl Committee {
         );
         self.perhaps_restart(&[node]);
         true
+    }
+
+    /// A refused client is registered for a moment whenever its bar has run out. A step that waits for its return must
+    /// not begin then.
+    fn await_refusal(&mut self, registered: usize) {
+        if self.is_hurried {
+            return;
+        }
+        if core::mem::take(&mut self.is_settled) {
+            self.await_moment();
+        }
+        let until = format!("until.registered = {{ clients = {registered}, within = \"120s\" }}");
+        self.step("barred", "The refused client is out of the registry.", &until);
     }
 
     fn sever(&mut self) -> bool {
