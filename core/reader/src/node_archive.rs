@@ -148,6 +148,14 @@ impl Archive for NodeArchive {
         })
     }
 
+    fn last_if_complete(&self) -> io::Result<Option<(LogId, Round)>> {
+        self.with_writer(|writer, _| {
+            let catalog = writer.catalog();
+            let Some(last) = catalog.last_records()?.pop() else { return Ok(None) };
+            Ok(catalog.is_complete_before(&last)?.then_some((last.log, last.round)))
+        })
+    }
+
     fn add(&self, records: &[SignedRecord]) -> io::Result<()> {
         if self.shortfall() > 0 {
             self.with_writer(|writer, state| self.delete_excess(writer, state))?;

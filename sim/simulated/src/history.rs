@@ -84,6 +84,10 @@ impl Archive for SimulatedHistory {
         self.archive.last()
     }
 
+    fn last_if_complete(&self) -> io::Result<Option<(LogId, Round)>> {
+        self.archive.last_if_complete()
+    }
+
     fn add(&self, records: &[SignedRecord]) -> io::Result<()> {
         self.archive.add(records)
     }

@@ -17,6 +17,11 @@ use crate::status::HistoryStatus;
 pub trait Archive: Debug + Send + Sync {
     /// The log and round of the newest confirmed record.
     fn last(&self) -> io::Result<Option<(LogId, Round)>>;
+
+    /// The same, unless a record before it that the servers may still keep is missing or lacks signatures.
+    fn last_if_complete(&self) -> io::Result<Option<(LogId, Round)>> {
+        self.last()
+    }
     /// Durably stores records.
     fn add(&self, records: &[SignedRecord]) -> io::Result<()>;
     /// Durably stores a verified history, unless the stored one says as much.

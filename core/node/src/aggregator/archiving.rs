@@ -25,7 +25,7 @@ const FAILURE_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct Archiving {
-    /// The newest confirmed record that earlier processes have stored.
+    /// The newest confirmed record that earlier processes have stored, unless they have left recent ones incomplete.
     resumed: Option<(LogId, Round)>,
     /// Those of the machine's records that are stored or being stored, and whether as confirmed.
     stored: BTreeMap<Digest, bool>,

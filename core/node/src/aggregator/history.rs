@@ -68,7 +68,7 @@ impl<W: Observer, C: Checks> History<W, C> {
         mailbox: Mailbox<NodeHost<W, C>, Mail>,
     ) -> Self {
         // The first write reports an archive that cannot be opened.
-        let last = on_archive(host, &archive, |archive| archive.last()).await.unwrap_or_default();
+        let last = on_archive(host, &archive, |archive| archive.last_if_complete()).await.unwrap_or_default();
         Self {
             archive,
             archiving: Archiving::new(last),

@@ -28,6 +28,28 @@ fn the_chunks_of_any_size_add_up_to_the_file_and_no_range_fails() {
 }
 
 #[test]
+fn an_archive_is_complete_unless_the_servers_can_add_to_its_recent_records() {
+    let log = signed_by_rosters(LogId([1; 32]), (1..=10).map(|round| (round, vec![1, 2, 3])));
+    let last_if_complete = |records: &[Delivered]| {
+        let archive = open(&Memory::from(archive(records)));
+        archive.last_if_complete().unwrap().map(|(_, round)| round)
+    };
+    assert_eq!(last_if_complete(&log[..2]), Some(Round(2)));
+    assert_eq!(last_if_complete(&log), Some(Round(10)));
+
+    // The servers keep the rounds from 3 on.
+    for (round, expected) in [(2, Some(Round(10))), (3, None)] {
+        let mut with_gap = log.clone();
+        with_gap.remove(round - 1);
+        assert_eq!(last_if_complete(&with_gap), expected, "without r{round}");
+
+        let mut with_provisional = log.clone();
+        with_provisional[round - 1].note.signatures.pop();
+        assert_eq!(last_if_complete(&with_provisional), expected, "with a provisional r{round}");
+    }
+}
+
+#[test]
 fn a_replayed_history_does_not_replace_a_longer_one() {
     let (memory, operator) = (Memory::default(), key(100));
     let term = Term { servers: [key(RETIRED).peer()].into(), until: [(LogId([1; 32]), Round(5))].into() };

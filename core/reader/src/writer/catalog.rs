@@ -8,7 +8,7 @@ use std::io;
 use zipnet_core::archive::{Entry, File, HEADER, Index, Link};
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::types::id::LogId;
+use zipnet_core::types::id::{Digest, LogId};
 
 use super::Store;
 use crate::layout::{
@@ -208,6 +208,14 @@ impl Catalog {
             });
         }
         Ok(positions)
+    }
+
+    /// Whether the records that a server keeps along with this one are all stored and confirmed.
+    pub(crate) fn is_complete_before(&self, last: &Entry) -> io::Result<bool> {
+        let chain = self.recent_chain(last)?;
+        let begins_log = chain.last().is_some_and(|oldest| oldest.previous == Digest::default());
+        let has_no_gap = begins_log || chain.len() >= RECORDS_KEPT;
+        Ok(has_no_gap && chain.iter().take(RECORDS_KEPT).all(|entry| entry.confirmed))
     }
 
     /// A record and its stored ancestors, newest first: one more than a server keeps, unless there is a gap.
