@@ -239,6 +239,7 @@ impl Client {
         self.judge_envelopes(turn)?;
         self.settle_series(turn)?;
         self.judge_outcomes(turn)?;
+        self.judge_link(turn)?;
         self.judge_keys(turn)?;
         self.judge_bundles(turn)?;
         self.judge_subscription(turn)?;

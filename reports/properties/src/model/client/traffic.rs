@@ -168,35 +168,51 @@ impl Client {
         }
     }
 
+    /// Follows a new link with an aggregator. A key that expires in the same step is replaced only afterwards.
+    pub(super) fn judge_link(&mut self, turn: &Turn<'_>) -> Verdict {
+        let Some(Input::Linked { peer, role: Role::Aggregator }) = turn.common else { return Ok(()) };
+        if !self.is_listed() {
+            self.traffic.register_at = turn.now;
+        } else if self.needs_bundle(peer) {
+            self.traffic.introductions.push(*peer);
+        }
+
+        let asks_relay = turn.exchanged().any(|sent| sent == (*peer, &Exchange::RelayWanted));
+        exactly(
+            &[(self.traffic.relays.contains(peer), "it is not listed")],
+            asks_relay,
+            "use a peer as its relay",
+        )
+    }
+
+    /// Whether a header lists the newest key.
+    fn is_listed(&self) -> bool {
+        self.keys.newest().is_some_and(|bundle| Some(bundle.epoch) == self.keys.listed)
+    }
+
+    /// While the named aggregator is linked, only it and the relays need the bundle.
+    fn needs_bundle(&self, peer: &PeerId) -> bool {
+        let direct = self.named().filter(|named| self.told.aggregators.contains(named));
+        direct.is_none_or(|named| named == *peer) || self.traffic.relays.contains(peer)
+    }
+
     /// Checks who gets the bundle.
     pub(super) fn judge_bundles(&mut self, turn: &Turn<'_>) -> Verdict {
-        let newest = self.keys.newest().map(|bundle| bundle.epoch);
-        let is_listed = newest.is_some() && newest == self.keys.listed;
+        let has_key = self.keys.newest().is_some();
+        let is_listed = self.is_listed();
         let named = self.named();
+        let addressees =
+            Vec::from_iter(self.told.aggregators.iter().copied().filter(|peer| self.needs_bundle(peer)));
         let Self { config, told, own, traffic, .. } = self;
-        let is_direct = named.is_some_and(|named| told.aggregators.contains(&named));
-        let needs_it = |peer: &&PeerId| !is_direct || named == Some(**peer) || traffic.relays.contains(peer);
         let mut due = core::mem::take(&mut traffic.introductions);
-        if let Some(Input::Linked { peer, role: Role::Aggregator }) = turn.common {
-            due.extend(Some(peer).filter(|peer| is_listed && needs_it(peer)));
-            if !is_listed {
-                traffic.register_at = turn.now;
-            }
-            let asks_relay = turn.exchanged().any(|sent| sent == (*peer, &Exchange::RelayWanted));
-            exactly(
-                &[(traffic.relays.contains(peer), "it is not listed")],
-                asks_relay,
-                "use a peer as its relay",
-            )?;
-        }
-        if newest.is_some() && !is_listed && !told.aggregators.is_empty() {
+        if has_key && !is_listed && !told.aggregators.is_empty() {
             if traffic.register_at <= turn.now {
                 traffic.register_at = turn.now.after(config.resend);
-                due.extend(told.aggregators.iter().filter(needs_it));
+                due.extend(addressees);
             }
             turn.by(traffic.register_at, "ask to be registered")?;
         }
-        let is_standby = |peer: &PeerId| newest.is_some() && named.is_some_and(|named| named != *peer);
+        let is_standby = |peer: &PeerId| has_key && named.is_some_and(|named| named != *peer);
         let standbys =
             Vec::from_iter(told.aggregators.difference(&own.introduced).copied().filter(is_standby));
         let silent_at = own.header_at.after(config.resend * SILENCE);
