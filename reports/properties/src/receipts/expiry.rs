@@ -178,11 +178,9 @@ impl Expiries {
     ) -> Result<(), String> {
         let Some(message) = self.messages.remove(&(node, request)) else { return Ok(()) };
         let deadline = message.latest_deadline().filter(|_| !Self::has_drifted(node, &message, cluster));
-        match deadline
-            .into_iter()
-            .chain(message.withdrawn)
-            .find(|end| Self::is_late(now, node, *end, cluster))
-        {
+        // A client that is still starting gets a message and its withdrawal together.
+        let withdrawn = message.withdrawn.map(|at| at.max(message.accepted.unwrap_or(at)));
+        match deadline.into_iter().chain(withdrawn).find(|end| Self::is_late(now, node, *end, cluster)) {
             Some(end) => Err(format!(
                 "reported the outcome of message {} only {} ms after it had expired",
                 request.0,
@@ -258,6 +256,22 @@ mod tests {
             let dropped = Fact::Published { request: REQUEST, outcome: Outcome::Dropped, round: Round(0) };
             assert_eq!(judge.fact("client-1", dropped).is_ok(), holds);
             assert!(!holds || seal(&mut judge).is_err());
+        }
+    }
+
+    #[test]
+    fn a_withdrawal_is_due_once_the_client_has_accepted_the_message() {
+        for (wait, holds) in [(Duration::ZERO, true), (NOTICEABLE, false)] {
+            let mut judge = Judge::new(Receipts::default());
+            judge.see("client-1", Seen::Submits { request: REQUEST, expiry: Expiry::default() }).unwrap();
+            judge.see("client-1", Seen::Expires(REQUEST)).unwrap();
+            judge.pass(MINUTE);
+
+            let publish = client::Input::Publish { request: REQUEST, payload: Vec::new() };
+            judge.step("client-1", publish, &Outbox::new()).unwrap();
+            judge.pass(wait);
+            let dropped = Fact::Published { request: REQUEST, outcome: Outcome::Dropped, round: Round(0) };
+            assert_eq!(judge.fact("client-1", dropped).is_ok(), holds);
         }
     }
 
