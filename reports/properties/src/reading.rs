@@ -326,7 +326,9 @@ impl ReadingChecker {
                 };
                 let is_final = has_waited || pins.is_empty() || !archived.iter().any(is_usable);
                 need(is_final, "retry", || format!("gives up {from} early, although an archive holds it"))?;
-                let reached = known.reached();
+                // An edited position may name an earlier round than that of its record.
+                let last_record = self.genuine.get(&known.last.1).map_or(0, |round| round.0);
+                let reached = known.reached().max(last_record);
                 need(from.0 <= reached + 1, "order", || {
                     format!("reports a gap from {from}, but has only reached r{reached}")
                 })?;
@@ -645,6 +647,24 @@ mod tests {
             let gap = Read::Gap { log: first.log, rounds: (Round(2), Round(4)), archived: &[] };
             judge.see("client-1", Seen::Read(&gap)).expect("a gap");
             assert_eq!(deliver(&mut judge, &record(5, lost.0.digest()).0).is_ok(), holds);
+        }
+    }
+
+    #[test]
+    fn a_gap_follows_the_record_of_a_position_whose_round_was_edited() {
+        for (from, holds) in [(6, true), (7, false)] {
+            let (mut judge, fifth) = (Judge::new(Reading::default()), record(5, Digest([4; 32])));
+            let log = fifth.0.log;
+            judge.fact("server-1", fifth.finalized()).expect("a record");
+            let gap = |from, oldest| Read::Gap { log, rounds: (Round(from), Round(oldest)), archived: &[] };
+            judge.see("client-1", Seen::Read(&gap(1, 5))).expect("the earlier records are lost");
+            deliver(&mut judge, &fifth.0).expect("the fifth");
+
+            judge.see("client-1", Seen::Read(&Read::Edited(None))).expect("an edit");
+            let positions = &[(log, Round(2), fifth.0.digest())];
+            let begins = Read::Begins { positions, pins: &BTreeSet::new(), wait: Duration::ZERO };
+            judge.see("client-1", Seen::Read(&begins)).expect("a start");
+            assert_eq!(judge.see("client-1", Seen::Read(&gap(from, 9))).is_ok(), holds);
         }
     }
 
