@@ -123,7 +123,13 @@ impl Truth {
         };
 
         let is_included = self.participants.get(&round).map(|all| all.contains(&client.peer));
-        self.outcomes.entry(client.node).or_default().push(is_included);
+        let outcomes = self.outcomes.entry(client.node).or_default();
+        // A series has one set of participants, so a client that is left out of it has missed one opportunity.
+        let is_same_omission =
+            envelope.is_repeat && is_included == Some(false) && outcomes.last() == Some(&Some(false));
+        if !is_same_omission {
+            outcomes.push(is_included);
+        }
         envelope.is_confirmed = true;
         if !self.forged.contains(record) {
             envelope.is_included = is_included;
@@ -183,4 +189,25 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         _ => return Ok(()),
     };
     Err(format!("has the standing {standing:?}, but {flaw}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::StatusChecker;
+    use super::*;
+    use crate::sample::{Judge, first_header, repeat_header, subject};
+
+    #[test]
+    fn a_client_that_a_series_lacks_has_missed_it_once() {
+        let mut judge = Judge::new(StatusChecker::default());
+        let client = subject("client-1");
+
+        for header in [first_header(1), repeat_header(2, 1, 99), first_header(3)] {
+            judge.seal("client-1", &header, (15, None)).unwrap();
+            judge.unblind(&header, &["client-2"]).unwrap();
+            judge.property.truth.confirm(&client, (header.round, header.log), &Digest::default());
+        }
+
+        assert_eq!(judge.property.truth.outcomes[&client.node], [Some(false), Some(false)]);
+    }
 }
