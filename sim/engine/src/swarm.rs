@@ -119,6 +119,12 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
             *after = None;
         }
     }
+    // Storms prolong a stall that the procedure causes itself, perhaps until all of the run's messages have expired.
+    let mut untils = whole.steps.iter().flat_map(|step| &step.untils);
+    let stalls = untils.any(|until| matches!(until.condition, Condition::Stalled { .. }));
+    if let Some(strict) = scenario.strict.as_mut().filter(|_| stalls) {
+        strict.allow(Leftover::ExpiredMessages);
+    }
     scenario.steps.clear();
     for (place, step) in whole.steps.iter().enumerate() {
         let mut step = patient(step);
