@@ -337,6 +337,9 @@ fn recovery(check: &Check, trouble: Trouble) -> Option<Condition> {
         &Check::Registry { servers, clients } if trouble.ends() => {
             Some(Condition::Registered { servers, clients })
         }
+        Check::Status { node, cause, names } if trouble.ends() => {
+            Some(Condition::Status { node: node.clone(), cause: cause.clone(), names: names.clone() })
+        }
         _ => None,
     }
 }
