@@ -127,6 +127,10 @@ impl StatusChecker {
         seen: Seen<'_>,
         cluster: &Cluster,
     ) -> Result<(), (&'static str, String)> {
+        // If all servers crash before they apply a refusal, it is only ever replayed.
+        if let Some(Fact::ClientRefused { client, server }) = seen.fact() {
+            self.refused.entry(*server).or_default().insert(*client);
+        }
         match seen {
             Seen::Configured(config) if !subject.liar => {
                 self.has_roster_floor |=
@@ -150,9 +154,6 @@ impl StatusChecker {
                 self.processes.remove(&subject.node);
             }
             Seen::Status(view) => return self.read(now, subject.node, view, cluster),
-            Seen::Fact(Fact::ClientRefused { client, server }) => {
-                self.refused.entry(*server).or_default().insert(*client);
-            }
             Seen::Fact(Fact::LogStarted { log }) if cluster.is_simulated() => _ = self.logs.insert(*log),
             Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
                 if cluster.is_simulated() && self.openings.get(log).is_none_or(|it| it.round < *round) =>

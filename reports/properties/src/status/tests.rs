@@ -136,6 +136,17 @@ fn a_refusal_in_a_snapshot_may_count_only_if_some_server_has_applied_it() {
 }
 
 #[test]
+fn a_refusal_that_was_only_replayed_may_count() {
+    let (mut judge, view) = started("server-1", &[]);
+    let refusal = Fact::ClientRefused { client: peer("client-1"), server: view.me };
+    judge.fact("server-2", crate::sample::again(refusal)).unwrap();
+    judge.fact("server-1", Fact::Restored { index: 41, clients: 2, servers: Vec::new() }).unwrap();
+    judge.fact("server-1", opened(1, 1)).unwrap();
+
+    assert_eq!(possible_quotas(&judge.property, &view, Round(1)), [true, true]);
+}
+
+#[test]
 fn a_server_with_the_whole_log_may_not_count_a_refusal_of_an_earlier_log() {
     let (mut judge, view) = started("server-1", &[]);
     judge.fact("server-2", Fact::ClientRefused { client: peer("client-1"), server: view.me }).unwrap();
