@@ -62,6 +62,8 @@ pub(crate) struct BlameChecker {
     pending_until: LiteMap<PeerId, Time>,
     /// When each aggregator last refused a roster while a server had a fault. It folds no round of such a roster.
     roster_refused_at: LiteMap<PeerId, Time>,
+    /// The servers that have started since the last round opened, so that no header has them. `None` before any round.
+    newcomers: Option<BTreeSet<PeerId>>,
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -91,6 +93,7 @@ impl BlameChecker {
         let is_explained = is_wrong_pin
             || may_withhold
             || lacks_server
+            || cause == "declines" && self.newcomers.as_ref().is_some_and(|new| new.contains(peer))
             || cause == "declines" && self.replays.has_misled(&subject.peer)
             || cluster.is_peer_faulty(peer)
             || self.mismatched.contains(&(subject.peer, *peer));
@@ -151,6 +154,12 @@ impl Checker for BlameChecker {
             Seen::Started(_) if subject.role == Role::Client => {
                 self.clients.insert(subject.peer, BTreeSet::new());
             }
+            Seen::Started(_) if subject.role == Role::Server => {
+                if let Some(newcomers) = &mut self.newcomers {
+                    newcomers.insert(subject.peer);
+                }
+            }
+            Seen::Fact(Fact::RoundOpened { .. }) => self.newcomers = Some(BTreeSet::new()),
             Seen::Step(Step::Pending(clients)) if clients.is_empty() => {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
             }
@@ -336,6 +345,18 @@ mod tests {
             judge.pass(grace::BLAME);
             judge.fact("server-1", report()).expect_err("the refusal is long past");
         }
+    }
+
+    #[test]
+    fn a_header_lacks_a_new_server_until_the_next_round_opens() {
+        let mut judge = judge(Duration::ZERO);
+        judge.fact("server-1", opened(1, 1)).unwrap();
+        judge.see("server-3", started()).unwrap();
+        judge.pass(grace::BLAME);
+        judge.fact("client-1", stalled("declines", "server-3")).expect("no round has opened since its start");
+
+        judge.fact("server-1", opened(2, 1)).unwrap();
+        judge.fact("client-1", stalled("declines", "server-3")).expect_err("it should be in the roster");
     }
 
     #[test]
