@@ -338,7 +338,7 @@ fn recovery(check: &Check, trouble: Trouble) -> Option<Condition> {
             Some(Condition::Registered { servers, clients })
         }
         Check::Status { node, cause, names } if trouble.ends() => {
-            Some(Condition::Status { node: node.clone(), cause: cause.clone(), names: names.clone() })
+            Some(Condition::Status { node: node.clone(), cause: *cause, names: names.clone() })
         }
         _ => None,
     }
