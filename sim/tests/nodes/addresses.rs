@@ -6,6 +6,7 @@ use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_link::connection::transport::Address;
 use zipnet_sim::disk::Trouble;
+use zipnet_sim::runtime::now;
 
 use crate::take;
 use crate::testbed::{Node, Session, Testbed, locators, simulate, sleep_s};
@@ -216,6 +217,26 @@ fn a_node_outbids_the_withdrawal_of_its_earlier_process_once() {
         let withdrawal = node.entry(Role::Aggregator, None, later + 1);
         link.send_entries(&[withdrawal.clone(), withdrawal]).await;
         assert_eq!(link.take_entries(), [node.entry(Role::Aggregator, Some(node.address()), later + 2)]);
+    });
+}
+
+#[test]
+fn a_withdrawal_just_after_a_renewal_is_not_ahead_of_the_clock() {
+    simulate(async |testbed| {
+        // The renewals come in an even and in an odd second.
+        for interval in [10, 11] {
+            let name = format!("node-{interval}");
+            let node = testbed.aggregator(&name).with(var::ANNOUNCE_INTERVAL, format!("{interval}s"));
+            let mut node = node.started().await;
+            let server = testbed.peer(&format!("server-{interval}"), Role::Server);
+            let mut link = server.link_with(&node).await;
+            sleep_s(interval).await;
+
+            node.stop().await;
+            let [_renewal, withdrawal] = link.take_entries().try_into().unwrap();
+            assert_eq!(withdrawal.address, None);
+            assert!(withdrawal.sequence <= node.host.clock().read(now()), "{interval}");
+        }
     });
 }
 

@@ -165,6 +165,26 @@ fn a_withdrawn_address_is_not_dialed_while_another_may_answer() {
 }
 
 #[test]
+fn a_client_ignores_a_withdrawal_that_is_ahead_of_its_clock() {
+    simulate(async |testbed| {
+        for (sequence, dials) in [(3, false), ((1 << 40) + 1, true)] {
+            let server = testbed.peer(&format!("server-{sequence}"), Role::Server);
+            let aggregator = testbed.peer(&format!("aggregator-{sequence}"), Role::Aggregator);
+            let client = testbed.client(&format!("client-{sequence}"));
+            let _client = client.with(var::BOOTSTRAP, server.locator()).started().await;
+            let with_server = server.accept_link().await;
+            with_server.send_entries(&[aggregator.own_entry(2)]).await;
+            let link = aggregator.accept_link().await;
+
+            link.send_entries(&[aggregator.entry(Role::Aggregator, None, sequence)]).await;
+            drop(link);
+            sleep_s(3).await;
+            assert_eq!(aggregator.take_dial().is_some(), dials, "{sequence}");
+        }
+    });
+}
+
+#[test]
 fn a_client_leaves_the_servers_once_it_has_an_aggregator() {
     simulate(async |testbed| {
         let server = testbed.peer("server", Role::Server);

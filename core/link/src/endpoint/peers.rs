@@ -138,15 +138,32 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn announce(&mut self) {
         let Some(address) = self.address() else { return };
         let address = (!self.stopping).then(|| address.clone());
-        // A withdrawal is odd and any other entry even, so that a process which starts within the same second does not
-        // repeat the sequence of a withdrawal. Peers would see no difference, and keep the withdrawal.
-        let next = self.book.next_sequence();
-        let sequence =
-            if self.stopping { next | 1 } else { next.max(self.host.wall_clock()).saturating_add(1) & !1 };
+        let sequence = self.choose_sequence();
         let entry = PeerEntry::sign(&self.identity, self.own.instance, self.own.role, address, sequence);
         let is_change = !self.book.is_renewal(&entry);
         self.book.announce(self.host.now(), entry.clone());
         self.spread(&[entry], |_, role| is_change || role != Role::Client);
+    }
+
+    /// A withdrawal is odd and any other entry even, so that a process which starts within the same second does not
+    /// repeat the sequence of a withdrawal. Peers would see no difference, and keep the withdrawal.
+    fn choose_sequence(&self) -> u64 {
+        let next = self.book.next_sequence();
+        if self.stopping {
+            return next | 1;
+        }
+
+        // Renewals stay behind the clock, because clients ignore a withdrawal that is ahead of it.
+        let is_first = self.book.announced_at().is_none();
+        let lag = if is_first { 0 } else { RENEWAL_MIN.as_secs() };
+        let from_clock = self.host.wall_clock().saturating_sub(lag);
+        next.max(from_clock).saturating_add(1) & !1
+    }
+
+    /// Whether this is a client, and the entry is a withdrawal that may outrank the address of its signer's next process.
+    /// Other nodes return such an entry to that process, which then outbids it. Clients forward nothing.
+    fn is_early_withdrawal(&self, entry: &PeerEntry) -> bool {
+        self.listener.is_none() && entry.address.is_none() && entry.sequence > self.host.wall_clock()
     }
 
     /// Asks every linked server and aggregator for entries and statements if any may be missing. Otherwise a listening
@@ -190,6 +207,9 @@ impl<H: Host> Endpoint<H> {
         let (mut fresh, mut learned) = (Vec::new(), false);
         let was_known = self.book.get(&from).is_some();
         for entry in entries {
+            if self.is_early_withdrawal(&entry) {
+                continue;
+            }
             if self.book.is_news(&entry)
                 && let Err(reason) = self.admit_entry(driver, now, source, role, &entry)
             {
