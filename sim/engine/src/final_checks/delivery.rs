@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::VecDeque;
 
 use zipnet_core::machine::Outcome;
+use zipnet_core::types::time::Time;
 use zipnet_reports_format::Verdict;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Strict;
@@ -25,6 +26,9 @@ const SENTENCE: &str = "When the procedure and its faults are over, the instance
 
 /// An instance has this time to deliver a message. It covers an election, a failover and the longest pause between dials.
 const DELIVERY: Timeout = Timeout::new(120, 40);
+
+/// Within that time, this many clients can try again, however long each delays its message.
+const RETRIES_AT_LEAST: u32 = 10;
 
 /// Collisions and faults do not explain the loss of this many messages, if none lands.
 const LOST_MANY: u64 = 20;
@@ -99,7 +103,7 @@ async fn why_undelivered<S: Site>(run: &mut Run<'_, S>, home: usize) -> StepResu
 async fn delivers<S: Site>(run: &mut Run<'_, S>, clients: &[NodeId], within: Duration) -> StepResult<bool> {
     let mut deadline = run.now().after(within);
     let mut accounted = OutcomeCounts::of(&run.cluster, clients);
-    let mut probes = Probes::new(clients);
+    let mut probes = Probes::new(clients, within / RETRIES_AT_LEAST);
 
     while run.now() < deadline {
         let outcomes = probes.take_outcomes(run.cluster.observed());
@@ -130,15 +134,12 @@ struct Probes {
     unserved: Vec<NodeId>,
     /// The messages that have no outcome yet.
     waiting: Vec<SubmittedMessage>,
-    /// The clients whose last message has failed.
-    failed: VecDeque<NodeId>,
-    /// The client that was given a further message last.
-    retrying: Option<NodeId>,
+    retries: Retries,
 }
 
 impl Probes {
-    fn new(clients: &[NodeId]) -> Self {
-        Self { unserved: clients.to_vec(), waiting: Vec::new(), failed: VecDeque::new(), retrying: None }
+    fn new(clients: &[NodeId], patience: Duration) -> Self {
+        Self { unserved: clients.to_vec(), waiting: Vec::new(), retries: Retries::new(patience) }
     }
 
     fn take_outcomes(&mut self, observed: &ObservedState) -> Vec<Outcome> {
@@ -146,18 +147,15 @@ impl Probes {
         self.waiting.retain(|probe| {
             let Some(outcome) = probe.outcome(observed) else { return true };
             outcomes.push(outcome);
-            self.failed.push_back(probe.client());
+            self.retries.failed.push_back(probe.client());
             false
         });
         outcomes
     }
 
-    /// Only one client at a time tries again, because messages that have collided could otherwise do so forever.
     async fn submit<S: Site>(&mut self, run: &mut Run<'_, S>) {
-        if self.waiting.iter().all(|probe| Some(probe.client()) != self.retrying) {
-            self.retrying = self.failed.pop_front();
-            self.unserved.extend(self.retrying);
-        }
+        let is_waiting = |client| self.waiting.iter().any(|probe| probe.client() == client);
+        self.unserved.extend(self.retries.next(run.now(), is_waiting));
 
         for client in core::mem::take(&mut self.unserved) {
             match submit(run, client).await {
@@ -165,6 +163,33 @@ impl Probes {
                 None => self.unserved.push(client),
             }
         }
+    }
+}
+
+/// Clients try again one after the other, because messages that have collided could otherwise do so forever.
+struct Retries {
+    /// The clients whose last message has failed.
+    failed: VecDeque<NodeId>,
+    /// The client that tried again last, and until when the next one waits for its outcome.
+    last: Option<(NodeId, Time)>,
+    /// How long that wait is. A send delay is random, and can hold one message for the whole check.
+    patience: Duration,
+}
+
+impl Retries {
+    fn new(patience: Duration) -> Self {
+        Self { failed: VecDeque::new(), last: None, patience }
+    }
+
+    /// The client that gets a further message now, if any.
+    fn next(&mut self, now: Time, is_waiting: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        if self.last.is_some_and(|(client, until)| is_waiting(client) && now < until) {
+            return None;
+        }
+
+        let client = self.failed.pop_front()?;
+        self.last = Some((client, now.after(self.patience)));
+        Some(client)
     }
 }
 
@@ -185,5 +210,37 @@ impl OutcomeCounts {
     fn of<S: Site>(cluster: &Cluster<S>, clients: &[NodeId]) -> Self {
         let count = |outcome| clients.iter().map(|client| cluster.node(*client).count_of(outcome)).sum();
         Self { landed: count(Outcome::Landed), collided: count(Outcome::Collided) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(12);
+    const START: Time = Time(0);
+
+    /// Two clients have failed, and the first has tried again.
+    fn after_the_first_retry() -> Retries {
+        let mut retries = Retries::new(PATIENCE);
+        retries.failed.extend([1, 2]);
+        assert_eq!(retries.next(START, |_| false), Some(1));
+        retries
+    }
+
+    #[test]
+    fn the_next_client_tries_again_once_the_last_message_has_an_outcome() {
+        let mut retries = after_the_first_retry();
+        let soon = START.after(PATIENCE / 2);
+
+        assert_eq!(retries.next(soon, |client| client == 1), None);
+        assert_eq!(retries.next(soon, |_| false), Some(2));
+    }
+
+    #[test]
+    fn a_message_that_is_held_back_does_not_keep_the_next_client_waiting() {
+        let mut retries = after_the_first_retry();
+
+        assert_eq!(retries.next(START.after(PATIENCE), |client| client == 1), Some(2));
     }
 }
