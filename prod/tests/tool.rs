@@ -562,6 +562,35 @@ fn a_local_network_runs_and_leaves_nothing() {
 }
 
 #[test]
+fn a_local_network_refuses_the_folder_of_an_earlier_run_and_leaves_it_whole() {
+    let scratch = Scratch::new();
+    let folder = scratch.0.path().join("demo");
+    let keep = format!("--keep={}", folder.display());
+    let arguments = ["local", "--rounds=1", "--servers=1", "--clients=2", "--period=400ms", &keep];
+    run("zipnet", &arguments, &scratch.environment()).assert_code(0);
+    let descriptor = fs::read(folder.join("descriptor.json")).unwrap();
+
+    let again = run("zipnet", &arguments, &scratch.environment());
+
+    again.assert_code(1).assert_stderr("holds an earlier run");
+    assert_eq!(fs::read(folder.join("descriptor.json")).unwrap(), descriptor);
+}
+
+#[test]
+fn a_local_node_that_exits_at_its_start_is_not_reported_as_slow() {
+    let scratch = Scratch::new();
+    for role in ["server", "aggregator", "client"] {
+        let binary = scratch.0.path().join(format!("zipnet-{role}"));
+        std::os::unix::fs::symlink("/usr/bin/false", binary).unwrap();
+    }
+    let binaries = format!("--bin-dir={}", scratch.0.path().display());
+
+    let ran = run("zipnet", &["local", &binaries], &scratch.environment());
+
+    ran.assert_code(1).assert_stderr("server-1 exited while it was starting");
+}
+
+#[test]
 fn a_local_network_without_demo_messages_shows_its_empty_rounds() {
     // The slots of the second case are too small for a demo message.
     concurrently(["--silent", "--slot-bytes=32"], |flag| {

@@ -53,7 +53,7 @@ pub(crate) fn command() -> Command {
         .args(parameters::arguments())
         .arg(bin_dir())
         .arg(keep().help(
-            "Keep the nodes' state folders, their audit logs and the descriptor in this folder [default: a temporary folder]",
+            "Keep the nodes' state folders, their audit logs and the descriptor in this folder, which a later run cannot resume [default: a temporary folder]",
         ))
 }
 

@@ -100,7 +100,7 @@ impl Network {
     /// Prepares the folder, and starts nothing.
     ///
     /// # Errors
-    /// If the nodes' binaries are missing, or the folder cannot be created.
+    /// If the nodes' binaries are missing, or the folder cannot be created or holds an earlier run.
     pub(super) fn new(
         matches: &ArgMatches,
         instance: &'static str,
@@ -110,6 +110,7 @@ impl Network {
         let kept = matches.try_get_one::<String>("keep").ok().flatten().map(PathBuf::from);
         let (scratch, temporary) = match kept {
             Some(folder) => {
+                refuse_earlier_run(&folder)?;
                 std::fs::create_dir_all(&folder).path_context("failed to create the folder", &folder)?;
                 (folder, None)
             }
@@ -160,7 +161,7 @@ impl Network {
     /// Starts a node, and waits until it logs its address. A name that was started before keeps its identity and state.
     ///
     /// # Errors
-    /// If the node does not start in time.
+    /// If the node exits, or does not start in time.
     pub(super) async fn start(&mut self, role: &str, name: &str) -> Result<Node, CliError> {
         let folder = self.folder(name);
         let secret = self.secret(name).to_owned();
@@ -202,7 +203,7 @@ impl Network {
             .spawn()
             .path_context("failed to start", &path)?;
         let lines = child.stderr.take().expect("it was asked for");
-        drop(tokio::spawn(listen(name.to_owned(), lines, self.said.clone())));
+        let listener = tokio::spawn(listen(name.to_owned(), lines, self.said.clone()));
         let mut others = Vec::new();
         let up = async {
             while let Some((who, line)) = self.log_lines.recv().await {
@@ -221,8 +222,13 @@ impl Network {
             }
             None
         };
-        let peer = tokio::time::timeout(START, up).await.ok().flatten();
-        let peer = peer.ok_or_else(|| format!("{name} did not start within {} s", START.as_secs()))?;
+        let peer = tokio::select! {
+            // A node's last lines are shown before its exit is reported.
+            biased;
+            Some(peer) = up => peer,
+            _ = listener => bail!("{name} exited while it was starting"),
+            () = tokio::time::sleep(START) => bail!("{name} did not start within {} s", START.as_secs()),
+        };
         // Lines that other nodes logged meanwhile are queued again.
         others.into_iter().for_each(|said| self.said.send(said).unwrap_or_default());
         self.bootstrap.get_or_insert_with(|| peer.clone());
@@ -259,6 +265,18 @@ impl Network {
         }
         if failures.is_empty() { Ok(()) } else { Err(failures.join("; ").into()) }
     }
+}
+
+/// The secrets of a run are not stored, so no later run can open its servers' state.
+fn refuse_earlier_run(folder: &Path) -> Result<(), CliError> {
+    if folder.join("server-1/node.redb").exists() {
+        bail!(
+            "{} holds an earlier run, which cannot be resumed.\n\
+             Move or delete that folder, or give --keep another one.",
+            folder.display()
+        );
+    }
+    Ok(())
 }
 
 fn binaries(matches: &ArgMatches) -> Result<PathBuf, CliError> {
