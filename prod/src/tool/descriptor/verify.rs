@@ -13,6 +13,7 @@ use super::adoption::adopt;
 use super::show::{announcement, unusable};
 use super::{file_argument, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::deployment::rules::words::mismatch_advice;
 use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
@@ -66,8 +67,11 @@ pub(in crate::tool) fn check_fingerprint(
 ) -> Result<(), CliError> {
     let actual = descriptor.fingerprint();
     if expected.is_some_and(|expected| *expected != actual) {
-        // The whole one could be pasted into the flag.
-        bail!("{} has a different fingerprint, so do not use it:\n  {}…", path.display(), actual.short());
+        bail!(
+            "{} has a different fingerprint, so do not use it.\n{}",
+            path.display(),
+            mismatch_advice(actual)
+        );
     }
     Ok(())
 }

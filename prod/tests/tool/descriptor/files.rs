@@ -102,7 +102,7 @@ fn an_error_names_its_cause_and_destroys_nothing() {
         ("verify ./1", "not a zipnet descriptor, but a statement"),
         (
             &format!("verify ./weakened --fingerprint {}", fingerprint.trim_matches('"')),
-            "different fingerprint",
+            "different fingerprint, so do not use it.\nIts own starts with",
         ),
         ("publish ./descriptor --descriptor ./descriptor", "not a zipnet statement, but a descriptor"),
     ] {

@@ -1,7 +1,7 @@
 //! Lists and paragraphs for messages.
 
 use textwrap::{Options, WordSplitter};
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{Digest, PeerId};
 
 const COLUMNS: usize = 80;
 /// Longer lists of nodes are abbreviated.
@@ -9,6 +9,15 @@ const NAMES_MAX: usize = 8;
 
 pub(crate) fn short_ids<'a>(peers: impl IntoIterator<Item = &'a PeerId>) -> String {
     names(&Vec::from_iter(peers.into_iter().map(PeerId::short)))
+}
+
+/// Shows only the start of the actual fingerprint, because the whole one could be pasted into the flag.
+pub(crate) fn mismatch_advice(actual: Digest) -> String {
+    format!(
+        "Its own starts with {}, and all 64 digits must match.\n\
+         Check yours for a typing error, and otherwise tell the operator who gave it.",
+        actual.short()
+    )
 }
 
 pub(crate) fn names(all: &[String]) -> String {

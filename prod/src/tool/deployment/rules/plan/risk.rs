@@ -10,7 +10,7 @@ use zipnet_transport::http::redacted;
 use super::agreement::Change;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::{names, short_ids};
+use crate::tool::deployment::rules::words::{mismatch_advice, names, short_ids};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Risk {
@@ -188,7 +188,7 @@ pub(crate) struct Consent {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Refusal {
-    #[error("the description has a different fingerprint, so do not use it:\n  {}…", .0.short())]
+    #[error("the description has a different fingerprint, so do not use it.\n{}", mismatch_advice(*.0))]
     OtherFingerprint(Digest),
     #[error("{}\nNothing was changed. If this is intended, pass --force.", lines(.0))]
     Risks(Vec<Risk>),
