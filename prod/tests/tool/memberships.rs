@@ -34,6 +34,17 @@ fn a_similar_name_waits_for_its_fingerprint() {
 }
 
 #[test]
+fn a_request_is_not_called_a_membership() {
+    let (home, _) = with_two_descriptors();
+    home.run("join --instance acme").assert_code(0);
+
+    let warned = home.run(&format!("{SIMILAR} --request-to ~/request"));
+
+    warned.assert_code(0).assert_stderr("You have asked to join \"acme\"");
+    assert!(!warned.stderr.contains("already a member"), "{}", warned.stderr);
+}
+
+#[test]
 fn requests_and_other_folders_count_as_memberships() {
     for (earlier, flags) in [
         ("join --instance acme", ""),

@@ -70,14 +70,11 @@ impl Unconfirmed {
 
     /// For the page and the terminal. Neither shows the fingerprint, which the member must not take from the file.
     pub(super) fn explanation(&self) -> String {
-        let instances = BTreeSet::from_iter(self.others.iter().map(label));
-        let existing = if instances.is_empty() {
-            String::new()
-        } else {
-            format!("You are already a member of {}. ", names(&Vec::from_iter(instances)))
-        };
+        let (requests, joined) = self.others.iter().partition(|it| is_request(&it.folder));
+        let joined = sentence("You are already a member of", joined);
+        let requests = sentence("You have asked to join", requests);
         format!(
-            "{existing}This descriptor is not an update, but a separate membership. If it is forged, its sender can \
+            "{joined}{requests}This descriptor is not an update, but a separate membership. If it is forged, its sender can \
              identify your messages, so the page sends none. Ask an operator whom you already trust for the fingerprint, \
              over another channel, and repeat your zipnet join command with --fingerprint. If you expected \
              only an update, stop the program and tell your operators."
@@ -92,6 +89,15 @@ impl Unconfirmed {
         }
         terminal::to_stderr(&format!("{text}\n"));
     }
+}
+
+/// Ends a sentence with the names of these memberships. Without any, there is no sentence.
+fn sentence(start: &str, memberships: Vec<&KnownMembership>) -> String {
+    let instances = BTreeSet::from_iter(memberships.into_iter().map(label));
+    if instances.is_empty() {
+        return String::new();
+    }
+    format!("{start} {}. ", names(&Vec::from_iter(instances)))
 }
 
 /// Notes that the user has given this fingerprint, if it is that of the folder. A running program follows.
