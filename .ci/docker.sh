@@ -79,9 +79,10 @@ END
 }
 
 # use_prebuilt FOLDER TAG: later builds take the programs of FOLDER, through an image with this tag.
+# No image needs the simulator with the latest release, which another stage may be writing.
 use_prebuilt() {
   make_run_image
-  (cd "$1" && find zipnet* -maxdepth 0 -type f -executable -print0 |
+  (cd "$1" && find zipnet* -maxdepth 0 -type f -executable -not -name 'zipnet-sim-releases*' -print0 |
     tar --create --transform 's|^zipnet|out/bin/&|' --null --files-from - --directory / etc/ssl/certs/ca-certificates.crt) |
     docker import - "$2" >/dev/null
   export PREBUILT=$2
