@@ -13,8 +13,8 @@ use crate::tool::descriptor::show::unusable;
 use crate::tool::descriptor::verify::check_fingerprint;
 
 /// For a member who finds the mismatch only after joining.
-const IN_USE: &str = "You have already joined with it. It may be forged or outdated, so stop\n\
-                      zipnet join or its service, and ask an operator whom you trust.";
+const IN_USE: &str = "You have already joined with it, and it may be forged or outdated.\n\
+                      Stop zipnet join or its service until the fingerprints match.";
 
 /// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.
 pub(super) fn check(
