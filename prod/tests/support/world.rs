@@ -11,6 +11,7 @@ use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::route;
 use zipnet_node::config::{Build, Config};
 use zipnet_node::event::{Event, Observer};
 use zipnet_node::frame::Frame;
@@ -81,6 +82,7 @@ pub(crate) struct SeenLink {
     watch: Watch,
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide what the real link does")]
 impl Link for SeenLink {
     type Connection = SeenConnection;
 
@@ -89,7 +91,11 @@ impl Link for SeenLink {
     }
 
     async fn dial(&self, address: &Address) -> Result<SeenConnection, LinkError> {
-        let real = self.real.dial(address).await?;
+        self.dial_for(address, &[]).await
+    }
+
+    async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<SeenConnection, LinkError> {
+        let real = self.real.dial_for(address, wanted).await?;
         Ok(SeenConnection { real, watch: Arc::clone(&self.watch) })
     }
 
@@ -105,6 +111,7 @@ pub(crate) struct SeenConnection {
     watch: Watch,
 }
 
+#[deny(clippy::missing_trait_methods, reason = "a default would hide what the real connection does")]
 impl Connection for SeenConnection {
     fn peer(&self) -> PeerId {
         self.real.peer()
@@ -122,8 +129,21 @@ impl Connection for SeenConnection {
         self.real.version()
     }
 
+    /// The watch reads full messages.
+    fn allows_compression(&self) -> bool {
+        false
+    }
+
     fn origin(&self) -> Option<Origin> {
         self.real.origin()
+    }
+
+    fn path(&self) -> Option<route::Path> {
+        self.real.path()
+    }
+
+    fn reserve(&self) {
+        self.real.reserve();
     }
 
     fn trust(&self) {
@@ -137,8 +157,12 @@ impl Connection for SeenConnection {
         }
     }
 
+    fn is_backlogged(&self, bytes: usize) -> bool {
+        self.real.is_backlogged(bytes)
+    }
+
     async fn receive(&self) -> Result<(Channel, Bytes), LinkError> {
-        // The watch reads full messages, so requests for shorter forms are dropped.
+        // The peer's requests for shorter forms are dropped, so that this node sends full messages.
         let requests = [Frame::CompactRecordsWanted, Frame::AbridgedWanted]
             .map(|frame| (Channel::Control, Bytes::from(frame.encode())));
         loop {
