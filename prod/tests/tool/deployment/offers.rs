@@ -214,6 +214,18 @@ fn without_a_running_node_the_other_operators_are_unknown() {
 }
 
 #[test]
+fn apply_reports_an_offer_that_was_missing() {
+    let world = on_loopback();
+    fs::remove_file(world.file("o0/server/offer.toml")).unwrap();
+
+    let first = world.must(0, "apply o0");
+    let second = world.must(0, "apply o0");
+
+    assert!(first.contains("server: offers the description"), "{first}");
+    assert!(second.contains("Nothing needs to change"), "{second}");
+}
+
+#[test]
 fn a_lost_key_is_replaced_by_a_pending_one() {
     let world = founded();
     let (old, new) = (world.id("m5/client"), world.request("again", "client"));

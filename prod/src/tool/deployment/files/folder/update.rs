@@ -201,10 +201,17 @@ impl Deployment {
             return;
         }
         let offer = self.next.offer().text();
+        // Any reported change implies a new offer.
+        let is_only_change = !self.report.has_changes();
+
         for folder in self.folders.iter().filter(|folder| folder.kind <= Kind::Aggregator) {
             let is_leaving = folder.is_removed && self.files.exists(folder.path(SETTINGS));
-            if folder.is_in_use() || is_leaving {
-                self.files.update(folder.path(offer::FILE), &offer, Mode::Public);
+            if !folder.is_in_use() && !is_leaving {
+                continue;
+            }
+            let is_written = self.files.update(folder.path(offer::FILE), &offer, Mode::Public);
+            if is_written && is_only_change {
+                self.report.changed(&folder.name, "offers the description to the other operators".to_owned());
             }
         }
     }
