@@ -108,6 +108,14 @@ fn live_keeps_its_fields() {
 }
 
 #[test]
+fn live_says_that_it_was_too_short_to_check_for_leaks() {
+    let ended = bench("live --servers 1 --clients 3 --for 1ms");
+
+    ended.assert_stderr("server-1 was not checked for leaks");
+    assert!(!ended.stdout.contains("per minute"), "{}", ended.stdout);
+}
+
+#[test]
 fn invalid_options_are_refused() {
     for (arguments, code, text) in [
         ("load --clients 1", 78, "--clients"),

@@ -16,6 +16,45 @@ pub(super) struct Usage {
     pub(super) rss_kib_per_minute: f64,
     pub(super) files_max: f64,
     pub(super) files_per_minute: f64,
+    /// How many samples these figures rest on.
+    pub(super) samples: usize,
+}
+
+impl Usage {
+    pub(super) const fn has_slope(&self) -> bool {
+        self.samples >= 2
+    }
+}
+
+/// The most growth per minute that a run tolerates, because samples differ by this much anyway.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Tolerance {
+    pub(super) kib_per_minute: f64,
+    pub(super) files_per_minute: f64,
+}
+
+impl Tolerance {
+    const KIB: f64 = 3.0 * 1024.0;
+    const FILES: f64 = 2.0;
+
+    /// Spreads the tolerated totals over the last four fifths of a run.
+    pub(super) fn of_run(seconds: u64) -> Self {
+        let minutes = seconds as f64 / 60.0 * 0.8;
+        Self { kib_per_minute: Self::KIB / minutes, files_per_minute: Self::FILES / minutes }
+    }
+
+    /// Says what a process uses more and more of.
+    pub(super) fn excesses(self, usage: &Usage) -> Vec<String> {
+        let Usage { name, rss_kib_per_minute, files_per_minute, .. } = usage;
+        let mut excesses = Vec::new();
+        if *rss_kib_per_minute > self.kib_per_minute {
+            excesses.push(format!("the memory of {name} grows by {rss_kib_per_minute:.0} KiB per minute"));
+        }
+        if *files_per_minute > self.files_per_minute {
+            excesses.push(format!("the open files of {name} grow by {files_per_minute:.1} per minute"));
+        }
+        excesses
+    }
 }
 
 /// What processes use, over time.
@@ -60,6 +99,7 @@ impl Watch {
                 rss_kib_per_minute: slope(&memory),
                 files_max: max(&files),
                 files_per_minute: slope(&files),
+                samples: steady.len(),
             }
         });
         usage.collect()
@@ -86,5 +126,21 @@ mod tests {
         assert!((slope(&line) - 2.0).abs() < 1e-9);
         assert!(slope(&[(0.0, 1.0), (1.0, 2.0), (2.0, 1.0)]).abs() < 1e-9);
         assert!(slope(&[]).abs() < 1e-9 && slope(&[(1.0, 5.0)]).abs() < 1e-9);
+    }
+
+    #[test]
+    fn a_longer_run_tolerates_less_growth() {
+        let samples = Vec::from_iter((0..5).map(f64::from).map(|minute| (minute, 1e3 * minute, minute)));
+        let watch = Watch { samples: [("server-1".to_owned(), samples)].into() };
+        let usage = &watch.usage()[0];
+
+        assert!(Tolerance::of_run(60).excesses(usage).is_empty());
+        assert_eq!(
+            Tolerance::of_run(240).excesses(usage),
+            [
+                "the memory of server-1 grows by 1000 KiB per minute",
+                "the open files of server-1 grow by 1.0 per minute"
+            ]
+        );
     }
 }

@@ -8,7 +8,7 @@ use clap::{ArgMatches, Command};
 use serde::Serialize;
 use zipnet_world::world::random;
 
-use super::growth::{Usage, Watch};
+use super::growth::{Tolerance, Usage, Watch};
 use super::instance::Instance;
 use super::ledger::{Ledger, MESSAGE};
 use super::rounds::Rounds;
@@ -18,8 +18,6 @@ use crate::{flags, terminal};
 
 /// How often memory and open files are sampled.
 const SAMPLE: Duration = Duration::from_secs(2);
-/// The growth in memory that is tolerated after the first fifth of the run. Samples differ by this much anyway.
-const FLAT_KIB: f64 = 3.0 * 1024.0;
 
 pub(super) fn command() -> Command {
     Command::new("live")
@@ -51,6 +49,11 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, interrupt: Interrupt
     let mut instance = Instance::new(matches, "bench.live", shape, shape.period)?;
     let measured = unless_interrupted(interrupt, measure(&plan, &mut instance)).await;
     let summary = instance.stop(measured).await?;
+
+    for usage in summary.processes.iter().filter(|usage| !usage.has_slope()) {
+        let advice = if cfg!(target_os = "linux") { "raise --for" } else { "that needs Linux" };
+        terminal::to_stderr(&format!("warning: {} was not checked for leaks; {advice}", usage.name));
+    }
     Ok(report(matches, &summary, &summary.failures))
 }
 
@@ -99,18 +102,29 @@ impl core::fmt::Display for Summary {
         )?;
         let fates: Vec<_> = self.messages.iter().map(|(fate, count)| format!("{count} {fate}")).collect();
         writeln!(f, "messages   {}", fates.join(", "))?;
-        for usage in &self.processes {
+        self.write_growth(f)
+    }
+}
+
+impl Summary {
+    fn write_growth(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        let measured = Vec::from_iter(self.processes.iter().filter(|usage| usage.has_slope()));
+        if measured.is_empty() {
+            return Ok(());
+        }
+
+        writeln!(f, "\nprocess       most MiB  KiB per minute  most open files  per minute")?;
+        for Usage { name, rss_kib_max, rss_kib_per_minute, files_max, files_per_minute, .. } in measured {
+            let mib = rss_kib_max / 1024.0;
             writeln!(
                 f,
-                "{:<13} RSS at most {:.1} MiB, {:+.0} KiB per minute; open files at most {}, {:+.2} per minute",
-                usage.name,
-                usage.rss_kib_max / 1024.0,
-                usage.rss_kib_per_minute,
-                usage.files_max,
-                usage.files_per_minute
+                "{name:<14}{mib:>8.1}{rss_kib_per_minute:>+16.0}{files_max:>17}{files_per_minute:>+12.2}"
             )?;
         }
-        Ok(())
+
+        let Tolerance { kib_per_minute, files_per_minute } = Tolerance::of_run(self.measured_s);
+        writeln!(f, "{:<22}{kib_per_minute:>+16.0}{files_per_minute:>+29.2}", "tolerated")?;
+        writeln!(f, "A slower leak passes. A longer run tolerates less.")
     }
 }
 
@@ -161,21 +175,8 @@ fn summary(shape: &Shape, measured_s: u64, rounds: &Rounds, ledger: &Ledger, wat
             rounds.abandoned - rounds.excused
         ));
     }
-    let minutes = measured_s as f64 / 60.0 * 0.8;
-    for usage in &processes {
-        if usage.rss_kib_per_minute * minutes > FLAT_KIB {
-            failures.push(format!(
-                "the memory of {} grows by {:.0} KiB per minute",
-                usage.name, usage.rss_kib_per_minute
-            ));
-        }
-        if usage.files_per_minute * minutes > 2.0 {
-            failures.push(format!(
-                "the open files of {} grow by {:.1} per minute",
-                usage.name, usage.files_per_minute
-            ));
-        }
-    }
+    let tolerance = Tolerance::of_run(measured_s);
+    failures.extend(processes.iter().flat_map(|usage| tolerance.excesses(usage)));
     Summary {
         servers: shape.servers,
         clients: shape.clients,
