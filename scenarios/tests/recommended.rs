@@ -38,6 +38,17 @@ fn a_weaker_value_is_refused_replaced_or_kept() {
 }
 
 #[test]
+fn the_error_points_at_a_weaker_value_unless_there_are_several() {
+    let line = |topology: &str| scenario(topology, "").expect_err("the scenario is invalid")[0].line;
+    let (once, again) = ("client_env.ZIPNET_SEND_DELAY = '0'", "env.ZIPNET_SEND_DELAY = '1'");
+    let instance = "[[instance]]\nname = 'b'\nservers = 3\naggregators = 1\nclients = 10";
+
+    assert_eq!(line(once), 9);
+    assert_eq!(line(&format!("{instance}\n{once}")), 14);
+    assert_eq!(line(&format!("{once}\n{again}")), 11, "the line of [recommended]");
+}
+
+#[test]
 fn a_stricter_value_stays() {
     for (name, own) in
         [("ZIPNET_MIN_PARTICIPANTS", "6"), ("ZIPNET_MAX_ABSENT", "1"), ("ZIPNET_KEY_LIFETIME", "2m")]

@@ -1,6 +1,7 @@
 //! Reads `[recommended]`, and refuses what contradicts it.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use zipnet_facts::variable::MIN_PARTICIPANTS;
 
@@ -72,13 +73,26 @@ impl Table {
         }
         for name in weaker {
             let found = format!("a weaker {name}; remove it, or name it in `keep`");
-            root.reader.error(Kind::Unreachable, span.clone(), "the recommended settings", found);
+            let span = only_setting(root, name).unwrap_or_else(|| span.clone());
+            root.reader.error(Kind::Unreachable, span, "the recommended settings", found);
         }
         let written = root.value("network").and_then(|network| network.get_ref().get("compact_records"));
         if let Some(value) = written.filter(|_| !asks_for_compact) {
             root.reader.error(Kind::Unreachable, value.span(), "true, because of `[recommended]`", "false");
         }
     }
+}
+
+/// The value of a variable, if the topologies set it exactly once.
+fn only_setting(root: &mut Body<'_, '_, '_>, variable: &str) -> Option<Range<usize>> {
+    let main = root.value("topology");
+    let others = root.value("instance").and_then(|instances| instances.get_ref().as_array());
+    let topologies = main.into_iter().chain(others.into_iter().flatten());
+
+    let tables = topologies.filter_map(|topology| topology.get_ref().as_table()).flat_map(|it| it.values());
+    let mut settings = tables.filter_map(|table| table.get_ref().get(variable));
+    let first = settings.next()?;
+    settings.next().is_none().then(|| first.span())
 }
 
 /// Reads `within`, which has the default and the lower bound of `zipnet join --within`.
