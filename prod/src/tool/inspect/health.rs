@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgAction, ArgMatches, Command};
+use console::Term;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
@@ -55,7 +56,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         } else {
             let verdict = if healthy { "healthy" } else { "unhealthy" };
             // One node must not be able to add a line about another.
-            terminal::to_stdout(&format!("{target} is {verdict}: {}\n", terminal::one_line(&detail)));
+            let line = format!("{target} is {verdict}: {}\n", terminal::one_line(&detail));
+            terminal::to_stdout(&terminal::fitted(&Term::stdout(), &line));
         }
     }
     Ok(u8::from(!all_healthy))

@@ -97,10 +97,14 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     assert!(!folder.run("status --state-dir ./server-2/state").stdout.contains("is set on"));
     // The new voter may have linked only with the leader so far.
     until_fits("a safe stop", || folder.run("plan stop --state-dir ./server-4/state"), |plan| plan.code == 0);
-    for (arguments, word) in
-        [("members", "voter"), ("status", "note:"), ("plan stop", "votes"), ("plan stop ffffffffff", "error")]
-    {
-        let printed = on_terminal(&folder, &format!("{arguments} --state-dir server-4/state"));
+    for (arguments, word) in [
+        ("members --state-dir server-4/state", "voter"),
+        ("status --state-dir server-4/state", "note:"),
+        ("plan stop --state-dir server-4/state", "votes"),
+        ("plan stop ffffffffff --state-dir server-4/state", "error"),
+        ("health --state-dir a-folder-in-which-no-node-runs/state", "unhealthy"),
+    ] {
+        let printed = on_terminal(&folder, arguments);
         assert!(
             printed.contains(word) && printed.lines().all(|line| line.chars().count() <= 80),
             "{printed}"
