@@ -101,9 +101,10 @@ async fn run_network(
     rounds: Option<u64>,
 ) -> Outcome {
     let path = start(network, nodes, servers, clients, params).await?;
-    let traffic =
-        if demo.is_silent || demo.has_page { "" } else { "; each client publishes a message in every round" };
-    terminal::to_stderr(&format!("every node is up{traffic}. Ctrl-C stops them all"));
+    terminal::to_stderr("every node is up. Ctrl-C stops them all");
+    if !demo.is_silent && !demo.has_page {
+        terminal::to_stderr("client-1 publishes alone first, and then each client does in every round");
+    }
     terminal::to_stderr(&format!("descriptor: {}", path.display()));
     terminal::to_stderr(&format!(
         "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",

@@ -25,8 +25,8 @@ pub(crate) fn command() -> Command {
     .arg(key_flag())
     .arg(request_flag())
     .arg(flags::switch("pending").help(
-        "For a member that has lost its secret: remove its old key now, and admit the new one as pending, so that no \
-         round waits for it",
+        "For a member that has lost its secret: remove its old key now, and admit the new one as pending, which \
+         does not count for the floor yet",
     ))
 }
 

@@ -111,6 +111,7 @@ pub(super) struct Cost {
     round_ms_p50: f64,
     round_ms_p99: f64,
     round_ms_max: f64,
+    /// The outcomes in all rounds, measured or not.
     messages: BTreeMap<String, usize>,
     pub(super) cpu_us_per_client_round: BTreeMap<String, f64>,
     pub(super) client_cpu_us_per_round: f64,
@@ -207,7 +208,7 @@ impl fmt::Display for Cost {
         let outcomes =
             Vec::from_iter(self.messages.iter().map(|(outcome, count)| format!("{count} {outcome}")));
         let outcomes = if outcomes.is_empty() { "none".to_owned() } else { outcomes.join(", ") };
-        writeln!(f, "{}", labelled("messages", &outcomes))?;
+        writeln!(f, "{}", labelled("messages", &format!("{outcomes}, including unmeasured rounds")))?;
         writeln!(f, "registration  {}", counted_len(self.registration_rounds, "round"))?;
         writeln!(
             f,
@@ -275,7 +276,7 @@ rounds        2 finalized, 1 full, 0 abandoned
 participants  min 9000, mean 9500.0
 interval      4000 ms, with a period of 500 ms
 duration      p50 0.0 ms, p99 0.0 ms, max 0.0 ms
-messages      none
+messages      none, including unmeasured rounds
 registration  5 rounds
 a client      18000 B sent and 2000 B received per round, 432.0 MB per day
 CPU time per client and round
