@@ -119,3 +119,57 @@ impl Rounds {
         self.open.retain(|_, open| open.header.round > round);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::super::format::decode;
+    use super::*;
+    use crate::crypto::key::{Identity, NodeSecret};
+    use crate::types::id::{LogId, Round};
+
+    const LOG: LogId = LogId([1; 32]);
+    const ROUND: Round = Round(7);
+
+    fn identity(byte: u8) -> Identity {
+        Identity::from_secret(&NodeSecret::from_bytes([byte; 32]))
+    }
+
+    /// The types of format 1 can only be decoded.
+    fn from_fields<T: serde::de::DeserializeOwned>(fields: &impl serde::Serialize) -> T {
+        decode(&postcard::to_allocvec(fields).expect("it is plain data")).expect("the fields fit")
+    }
+
+    fn signature(record: Digest, server: PeerId, key: &Identity) -> Command {
+        let mut hasher = blake3::Hasher::new_derive_key("zipnet v1 record signature");
+        hasher.update(&LOG.0).update(&ROUND.0.to_le_bytes()).update(&record.0).update(&server.0);
+        let signature = key.sign(&Digest(hasher.finalize().into()));
+        Command::SignRecord(from_fields(&(LOG, ROUND, record, server, signature)))
+    }
+
+    #[test]
+    fn an_interrupted_round_counts_once_a_server_of_its_roster_has_signed_it() {
+        let (server, stranger) = (identity(1), identity(2));
+        let record = Record {
+            log: LOG,
+            round: ROUND,
+            header: Digest::default(),
+            participants: from_fields(&(2_u32, vec![3_u8])),
+            servers: vec![server.peer()],
+            broadcast: vec![0; 8],
+            previous: Digest::default(),
+        };
+        let stored = StoredRecord { digest: record.digest(), record, signers: BTreeSet::new() };
+        let records_after = |named: &Identity, key: &Identity| {
+            let mut rounds = Rounds { open: BTreeMap::new(), records: vec![(stored.clone(), false)] };
+            rounds.apply(signature(stored.digest, named.peer(), key));
+            rounds.into_records()
+        };
+
+        assert_eq!(records_after(&stranger, &stranger), []);
+        assert_eq!(records_after(&server, &stranger), []);
+        let signed = StoredRecord { signers: BTreeSet::from([server.peer()]), ..stored.clone() };
+        assert_eq!(records_after(&server, &server), [signed]);
+    }
+}

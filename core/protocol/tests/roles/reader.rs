@@ -427,6 +427,18 @@ fn records_are_not_hoarded() {
 }
 
 #[test]
+fn a_late_record_does_not_bring_back_an_earlier_roster() {
+    let (mut play, early) = with_chain(2);
+    let third = record(&mut play.cast, 3, early[1].digest(), &[1, 2, 3]);
+    let fourth = record(&mut play.cast, 4, third.digest(), &[2, 3]);
+    hear_signed(&mut play, &early[0]);
+    hear_signed_by(&mut play, &third, &[1, 2, 3]);
+
+    assert_eq!(seen(&hear_signed(&mut play, &early[1])), [(2, true), (3, true)]);
+    assert_eq!(seen(&hear_signed_by(&mut play, &fourth, &[2, 3])), [(4, true)]);
+}
+
+#[test]
 fn a_replayed_log_does_not_take_the_place_of_the_present_one() {
     let (mut play, old) = with_chain(2);
     for record in &old {

@@ -9,7 +9,7 @@ use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{Status, Verdict};
-use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader};
+use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Turnout};
 use zipnet_core::wire::series::Repeat;
 
 use super::*;
@@ -242,6 +242,27 @@ fn clients_that_missed_a_repeat_return_if_the_floor_needs_them() {
     world.link(FIRST_CLIENT + 2, AGGREGATOR, false);
     assert!(world.run(Duration::from_secs(12), |world| world.records.len() == 6));
     assert_eq!(world.abandoned, 1);
+}
+
+#[test]
+fn a_repeat_that_was_folded_after_all_waits_for_slow_partials() {
+    let mut world = World::coded(None, CLIENTS, HALF);
+    assert!(world.run(MINUTE, |world| world.records.len() == 4));
+    // The partials take longer than the period, and less than the deadline.
+    world.filter = Box::new(|_, _, message| match message {
+        Message::Propose(Command::SubmitPartial(_)) => Some(7_000),
+        _ => Some(0),
+    });
+
+    let repeat = world.next_header();
+    let turnout =
+        Turnout { round: repeat.round, header: repeat.digest(), envelopes: 3, absent: 1, declined: vec![] };
+    let bytes = wire::encode(&Message::Turnout(turnout)).to_vec().into();
+    world.feed(0, Input::Received { from: world.peer(AGGREGATOR), bytes });
+
+    assert!(world.run(MINUTE, |world| world.records.len() == 5));
+    assert_eq!(world.abandoned, 0);
+    assert_eq!(world.repeats().len(), 1);
 }
 
 #[test]
