@@ -42,7 +42,7 @@ stages_of() {
 # list_stages LEVEL
 list_stages() {
   local name
-  for name in $(stages_of "$1"); do printf '  %-15s%s\n' "$name" "${about[$name]}"; done
+  for name in $(stages_of "$1"); do printf '  %-16s%s\n' "$name" "${about[$name]}"; done
 }
 
 # Plans the given stages and those that they need.
@@ -176,20 +176,20 @@ conclude() {
       tail --lines 30 "$logs/$name.txt"
     fi
   done
-  printf '\n%-14s%7s%7s%7s  %s\n' stage start time CPU result
+  printf '\n%-16s%7s%7s%7s  %s\n' stage start time CPU result
   for name in "${plan[@]}"; do
     if [ "${state[$name]}" = waiting ]; then
-      printf '%-14s%21s  not run\n' "$name" ''
+      printf '%-16s%21s  not run\n' "$name" ''
     else
-      printf '%-14s%7s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" \
+      printf '%-16s%7s%7s%7s  %s\n' "$name" "$(clock "${began[$name]}")" "$(clock "${took[$name]}")" \
         "$(cpu_time "$name")" "${state[$name]}$(in_part "$name")"
     fi
   done
   for name in "${skipped[@]}"; do
     if [ "$(<"$logs/$name.passed")" = "$sources" ]; then when=earlier; else when="before the files changed"; fi
-    printf '%-14s%21s  passed%s %s\n' "$name" '' "$(in_part "$name")" "$when"
+    printf '%-16s%21s  passed%s %s\n' "$name" '' "$(in_part "$name")" "$when"
   done
-  printf '%-14s%14s%7s\n\n' total "$(clock "$SECONDS")" "$(cpu_time "${plan[@]}")"
+  printf '%-16s%14s%7s\n\n' total "$(clock "$SECONDS")" "$(cpu_time "${plan[@]}")"
   if [ "$code" -eq 0 ]; then count_runs; else echo "error: not all stages passed; their logs are in $logs" >&2; fi
   exit "$code"
 }
