@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clap::{ArgMatches, Command};
 
 use self::arguments::root;
-use super::files::folder::Deployment;
+use super::files::folder::{Deployment, MissingOffer};
 use super::files::writes::Files;
 use super::rules::description::file;
 use super::rules::node::Kind;
@@ -108,6 +108,7 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
         deployment.note_unverified_keys(&own);
     }
     let mut steps = deployment.plan()?;
+    deployment.report_offers(MissingOffer::Change);
     steps.extend(last_step);
     let is_received = name == "apply" && matches.contains_id("source");
     // No other folder takes over which members count here.

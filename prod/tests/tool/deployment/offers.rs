@@ -214,15 +214,23 @@ fn without_a_running_node_the_other_operators_are_unknown() {
 }
 
 #[test]
-fn apply_reports_an_offer_that_was_missing() {
+fn a_missing_or_outdated_offer_is_reported_until_it_is_written() {
     let world = on_loopback();
-    fs::remove_file(world.file("o0/server/offer.toml")).unwrap();
+    let applies_once = || {
+        for command in ["apply o1 --dry-run", "apply o1"] {
+            let printed = world.must(0, command);
+            assert!(printed.contains("server: offers this description"), "{command}: {printed}");
+        }
+        assert!(world.must(0, "apply o1").contains("Nothing needs to change"));
+    };
 
-    let first = world.must(0, "apply o0");
-    let second = world.must(0, "apply o0");
+    fs::remove_file(world.file("o1/server/offer.toml")).unwrap();
+    assert!(world.must(0, "check o1").contains("server: offers no description"));
+    applies_once();
 
-    assert!(first.contains("server: offers the description"), "{first}");
-    assert!(second.contains("Nothing needs to change"), "{second}");
+    world.edit("o1/server/offer.toml", |text| text.replace(NAME, "another"));
+    assert!(world.attempt(0, "check o1").unwrap_err().contains("server: offers this description"));
+    applies_once();
 }
 
 #[test]

@@ -6,7 +6,7 @@ use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN
 use super::arguments::subcommand;
 use super::{install, offers, running};
 use crate::error::Outcome;
-use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::files::folder::{Deployment, MissingOffer};
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::description::file;
@@ -34,6 +34,7 @@ pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
+    deployment.report_offers(MissingOffer::Note);
     deployment.verify_copies(&own);
     let (outdated, running) = (install::outdated(&deployment), running::ask(&deployment).await);
     let steps = progress::remaining(&deployment.next, &running, |key| deployment.acts_for(key));

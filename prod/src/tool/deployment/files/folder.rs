@@ -1,9 +1,12 @@
 //! A deployment folder in memory. A command edits its next description, and `update` derives everything else from that.
 
 pub(crate) mod inheritance;
+mod offers;
 mod owner;
 mod signing;
 mod update;
+
+pub(crate) use self::offers::MissingOffer;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

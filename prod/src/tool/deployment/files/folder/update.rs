@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, MAX_ABSENT, SECRET, SEND_DELAY};
-use zipnet_link::connection::offer;
 use zipnet_node::descriptor::Descriptor;
 
 use super::{Deployment, inheritance};
 use crate::error::{CliError, Context as _};
-use crate::tool::deployment::files::node_folder::{APPLIED, SETTINGS};
+use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::report::{Report, progress};
 use crate::tool::deployment::files::statements;
 use crate::tool::deployment::files::writes::Mode;
@@ -193,27 +192,6 @@ impl Deployment {
         }
         self.save_offers();
         self.files.commit(|| statements::record_signed(&self.signed))
-    }
-
-    /// A server that was just removed gets the file too, because it may be the only one that its operator has here.
-    fn save_offers(&mut self) {
-        if !self.is_independent() {
-            return;
-        }
-        let offer = self.next.offer().text();
-        // Any reported change implies a new offer.
-        let is_only_change = !self.report.has_changes();
-
-        for folder in self.folders.iter().filter(|folder| folder.kind <= Kind::Aggregator) {
-            let is_leaving = folder.is_removed && self.files.exists(folder.path(SETTINGS));
-            if !folder.is_in_use() && !is_leaving {
-                continue;
-            }
-            let is_written = self.files.update(folder.path(offer::FILE), &offer, Mode::Public);
-            if is_written && is_only_change {
-                self.report.changed(&folder.name, "offers the description to the other operators".to_owned());
-            }
-        }
     }
 
     fn add_lines(&mut self, name: &str, lines: &[&str]) -> Result<(), CliError> {
