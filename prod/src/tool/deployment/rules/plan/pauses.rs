@@ -105,14 +105,14 @@ impl fmt::Display for Cause {
             }
             Self::Counting => "Rounds pause while these members do not take part, unless enough others are online.",
             Self::Removal => {
-                "Rounds pause until all servers have applied this, unless the removed members are absent anyway, or \
-                 enough others are online."
+                "Rounds pause if the removed members still take part and too few others are online. They resume \
+                 once all servers have applied this."
             }
             Self::Quota => {
                 "Rounds pause while an aggregator lists this many members that a server lacks. Admit them on the \
                  aggregators last, and remove them there first. A server of release 0.1.2 lacks all pending members."
             }
-            Self::Absences => "Rounds pause until members return, if as many are absent as were allowed so far.",
+            Self::Absences => "Rounds pause if as many members are absent as were allowed so far, until some return.",
             Self::Interruption => "Rounds pause briefly when a node restarts, joins or leaves, and for as long as one is down for a move.",
         })
     }
