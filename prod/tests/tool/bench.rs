@@ -108,11 +108,11 @@ fn live_keeps_its_fields() {
 }
 
 #[test]
-fn live_says_that_it_was_too_short_to_check_for_leaks() {
-    let ended = bench("live --servers 1 --clients 3 --for 1ms");
+fn a_short_live_run_restarts_every_server_and_says_what_it_has_not_checked() {
+    let ended = bench("live --clients 3 --period 200ms --for 1ms --rolling-restart");
 
-    ended.assert_stderr("server-1 was not checked for leaks");
-    assert!(!ended.stdout.contains("per minute"), "{}", ended.stdout);
+    ended.assert_stderr("restarting server-3").assert_stderr("server-3 was not checked for leaks");
+    assert!(!ended.stdout.contains("\nserver-3"), "{}", ended.stdout);
 }
 
 #[test]

@@ -8,6 +8,10 @@ use serde::Serialize;
 use super::usage::{open_files, resident_kib};
 use crate::tool::testnet::processes::Node;
 
+/// The growth that is tolerated while a process is watched. Samples differ by this much anyway.
+const FLAT_KIB: f64 = 3.0 * 1024.0;
+const FLAT_FILES: f64 = 2.0;
+
 /// Memory and open files of one process.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Usage {
@@ -16,44 +20,33 @@ pub(super) struct Usage {
     pub(super) rss_kib_per_minute: f64,
     pub(super) files_max: f64,
     pub(super) files_per_minute: f64,
-    /// How many samples these figures rest on.
-    pub(super) samples: usize,
+    /// The time that the samples span. If it is 0, the growth is unknown.
+    pub(super) watched_s: u64,
+    /// The most growth per minute that passes, unless the growth is unknown.
+    pub(super) tolerated: Option<Growth>,
 }
 
-impl Usage {
-    pub(super) const fn has_slope(&self) -> bool {
-        self.samples >= 2
-    }
-}
-
-/// The most growth per minute that a run tolerates, because samples differ by this much anyway.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Tolerance {
-    pub(super) kib_per_minute: f64,
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Growth {
+    pub(super) rss_kib_per_minute: f64,
     pub(super) files_per_minute: f64,
 }
 
-impl Tolerance {
-    const KIB: f64 = 3.0 * 1024.0;
-    const FILES: f64 = 2.0;
+impl Usage {
+    /// Says what the process uses more and more of.
+    pub(super) fn leaks(&self) -> Vec<String> {
+        let Self { name, rss_kib_per_minute, files_per_minute, tolerated: Some(tolerated), .. } = self else {
+            return Vec::new();
+        };
 
-    /// Spreads the tolerated totals over the last four fifths of a run.
-    pub(super) fn of_run(seconds: u64) -> Self {
-        let minutes = seconds as f64 / 60.0 * 0.8;
-        Self { kib_per_minute: Self::KIB / minutes, files_per_minute: Self::FILES / minutes }
-    }
-
-    /// Says what a process uses more and more of.
-    pub(super) fn excesses(self, usage: &Usage) -> Vec<String> {
-        let Usage { name, rss_kib_per_minute, files_per_minute, .. } = usage;
-        let mut excesses = Vec::new();
-        if *rss_kib_per_minute > self.kib_per_minute {
-            excesses.push(format!("the memory of {name} grows by {rss_kib_per_minute:.0} KiB per minute"));
+        let mut leaks = Vec::new();
+        if *rss_kib_per_minute > tolerated.rss_kib_per_minute {
+            leaks.push(format!("the memory of {name} grows by {rss_kib_per_minute:.0} KiB per minute"));
         }
-        if *files_per_minute > self.files_per_minute {
-            excesses.push(format!("the open files of {name} grow by {files_per_minute:.1} per minute"));
+        if *files_per_minute > tolerated.files_per_minute {
+            leaks.push(format!("the open files of {name} grow by {files_per_minute:.1} per minute"));
         }
-        excesses
+        leaks
     }
 }
 
@@ -93,13 +86,19 @@ impl Watch {
             };
             let (memory, files) = (column(|sample| sample.1), column(|sample| sample.2));
             let max = |column: &[(f64, f64)]| column.iter().map(|(_, value)| *value).fold(0.0, f64::max);
+
+            let minutes = steady.first().zip(steady.last()).map_or(0.0, |(first, last)| last.0 - first.0);
+            let watched_s = (minutes * 60.0).round() as u64;
+            let tolerated =
+                Growth { rss_kib_per_minute: FLAT_KIB / minutes, files_per_minute: FLAT_FILES / minutes };
             Usage {
                 name: name.clone(),
                 rss_kib_max: max(&memory),
                 rss_kib_per_minute: slope(&memory),
                 files_max: max(&files),
                 files_per_minute: slope(&files),
-                samples: steady.len(),
+                watched_s,
+                tolerated: (watched_s > 0).then_some(tolerated),
             }
         });
         usage.collect()
@@ -128,15 +127,18 @@ mod tests {
         assert!(slope(&[]).abs() < 1e-9 && slope(&[(1.0, 5.0)]).abs() < 1e-9);
     }
 
-    #[test]
-    fn a_longer_run_tolerates_less_growth() {
-        let samples = Vec::from_iter((0..5).map(f64::from).map(|minute| (minute, 1e3 * minute, minute)));
-        let watch = Watch { samples: [("server-1".to_owned(), samples)].into() };
-        let usage = &watch.usage()[0];
+    /// A process that gains 1,000 KiB and one file in each minute.
+    fn growing_for(minutes: u32) -> Usage {
+        let samples = (0..=minutes).map(f64::from).map(|minute| (minute, 1e3 * minute, minute)).collect();
+        Watch { samples: [("server-1".to_owned(), samples)].into() }.usage().remove(0)
+    }
 
-        assert!(Tolerance::of_run(60).excesses(usage).is_empty());
+    #[test]
+    fn a_slow_leak_shows_only_in_a_long_run() {
+        assert!(growing_for(0).tolerated.is_none());
+        assert!(growing_for(1).tolerated.is_some() && growing_for(1).leaks().is_empty());
         assert_eq!(
-            Tolerance::of_run(240).excesses(usage),
+            growing_for(5).leaks(),
             [
                 "the memory of server-1 grows by 1000 KiB per minute",
                 "the open files of server-1 grow by 1.0 per minute"

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use clap::{ArgMatches, Command};
 use serde::Serialize;
+use tokio::time::MissedTickBehavior;
 use zipnet_world::world::random;
 
-use super::growth::{Tolerance, Usage, Watch};
+use super::growth::{Usage, Watch};
 use super::instance::Instance;
 use super::ledger::{Ledger, MESSAGE};
 use super::rounds::Rounds;
@@ -50,8 +51,8 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, interrupt: Interrupt
     let measured = unless_interrupted(interrupt, measure(&plan, &mut instance)).await;
     let summary = instance.stop(measured).await?;
 
-    for usage in summary.processes.iter().filter(|usage| !usage.has_slope()) {
-        let advice = if cfg!(target_os = "linux") { "raise --for" } else { "that needs Linux" };
+    for usage in summary.processes.iter().filter(|usage| usage.tolerated.is_none()) {
+        let advice = if cfg!(target_os = "linux") { "try --for 20m" } else { "that needs Linux" };
         terminal::to_stderr(&format!("warning: {} was not checked for leaks; {advice}", usage.name));
     }
     Ok(report(matches, &summary, &summary.failures))
@@ -101,29 +102,36 @@ impl core::fmt::Display for Summary {
             self.round_ms_p50, self.round_ms_p99, self.round_ms_max
         )?;
         let fates: Vec<_> = self.messages.iter().map(|(fate, count)| format!("{count} {fate}")).collect();
-        writeln!(f, "messages   {}", fates.join(", "))?;
+        let fates = if fates.is_empty() { "none".to_owned() } else { fates.join(", ") };
+        writeln!(f, "messages   {fates}")?;
         self.write_growth(f)
     }
 }
 
 impl Summary {
     fn write_growth(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        let measured = Vec::from_iter(self.processes.iter().filter(|usage| usage.has_slope()));
-        if measured.is_empty() {
+        let watched =
+            Vec::from_iter(self.processes.iter().filter_map(|usage| Some((usage, usage.tolerated?))));
+        if watched.is_empty() {
             return Ok(());
         }
 
-        writeln!(f, "\nprocess       most MiB  KiB per minute  most open files  per minute")?;
-        for Usage { name, rss_kib_max, rss_kib_per_minute, files_max, files_per_minute, .. } in measured {
-            let mib = rss_kib_max / 1024.0;
+        writeln!(f, "\n{:<23}{:<30}open files", "", "memory")?;
+        writeln!(f, "process       watched  most MiB  KiB/min  tolerated  most  per min  tolerated")?;
+        for (usage, tolerated) in watched {
+            write!(f, "{:<14}{:>5} s", usage.name, usage.watched_s)?;
+            let mib = usage.rss_kib_max / 1024.0;
+            write!(
+                f,
+                "{mib:>10.1}{:>+9.0}{:>+11.0}",
+                usage.rss_kib_per_minute, tolerated.rss_kib_per_minute
+            )?;
             writeln!(
                 f,
-                "{name:<14}{mib:>8.1}{rss_kib_per_minute:>+16.0}{files_max:>17}{files_per_minute:>+12.2}"
+                "{:>6}{:>+9.2}{:>+11.2}",
+                usage.files_max, usage.files_per_minute, tolerated.files_per_minute
             )?;
         }
-
-        let Tolerance { kib_per_minute, files_per_minute } = Tolerance::of_run(self.measured_s);
-        writeln!(f, "{:<22}{kib_per_minute:>+16.0}{files_per_minute:>+29.2}", "tolerated")?;
         writeln!(f, "A slower leak passes. A longer run tolerates less.")
     }
 }
@@ -142,7 +150,9 @@ async fn measure(plan: &Plan, instance: &mut Instance) -> Result<Summary, CliErr
     instance.rounds.reset();
     let mut publish = tokio::time::interval(period);
     let mut sample = tokio::time::interval(SAMPLE);
-    while started.elapsed() < plan.lasts {
+    // The samples that a restart has delayed must not follow each other at once.
+    sample.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    while started.elapsed() < plan.lasts || !restarts.is_empty() {
         tokio::select! {
             step = instance.poll() => step.map(drop)?,
             _ = publish.tick() => {
@@ -175,8 +185,7 @@ fn summary(shape: &Shape, measured_s: u64, rounds: &Rounds, ledger: &Ledger, wat
             rounds.abandoned - rounds.excused
         ));
     }
-    let tolerance = Tolerance::of_run(measured_s);
-    failures.extend(processes.iter().flat_map(|usage| tolerance.excesses(usage)));
+    failures.extend(processes.iter().flat_map(Usage::leaks));
     Summary {
         servers: shape.servers,
         clients: shape.clients,

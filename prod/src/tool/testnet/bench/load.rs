@@ -106,7 +106,9 @@ impl Writers {
 pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Interrupt<'_>) -> Outcome {
     allow_sockets(shape.clients)?;
     if cfg!(debug_assertions) {
-        terminal::to_stderr("warning: a debug build distorts the ratio to bare quinn; use --profile dist");
+        terminal::to_stderr(
+            "warning: a debug build distorts the ratio to bare quinn; build with cargo build --profile dist",
+        );
     }
     let writers = matches.get_one::<Writers>("writers").expect("it has a default").among(shape.clients);
     let plan = Plan {
