@@ -38,14 +38,17 @@ fn a_weaker_value_is_refused_replaced_or_kept() {
 }
 
 #[test]
-fn the_error_points_at_a_weaker_value_unless_there_are_several() {
-    let line = |topology: &str| scenario(topology, "").expect_err("the scenario is invalid")[0].line;
-    let (once, again) = ("client_env.ZIPNET_SEND_DELAY = '0'", "env.ZIPNET_SEND_DELAY = '1'");
+fn an_error_points_at_each_weaker_value() {
+    let lines = |topology: &str| {
+        Vec::from_iter(scenario(topology, "").expect_err("the scenario is invalid").iter().map(|it| it.line))
+    };
     let instance = "[[instance]]\nname = 'b'\nservers = 3\naggregators = 1\nclients = 10";
+    let (weak, strict) = ("env.ZIPNET_KEY_LIFETIME = '1h'", "env.ZIPNET_KEY_LIFETIME = '2m'");
 
-    assert_eq!(line(once), 9);
-    assert_eq!(line(&format!("{instance}\n{once}")), 14);
-    assert_eq!(line(&format!("{once}\n{again}")), 11, "the line of [recommended]");
+    assert_eq!(lines(weak), [9]);
+    assert_eq!(lines(&format!("{strict}\nserver_{weak}")), [10]);
+    assert_eq!(lines(&format!("{weak}\nserver_{strict}")), [9]);
+    assert_eq!(lines(&format!("{weak}\n{instance}\nclient_{weak}")), [9, 15]);
 }
 
 #[test]

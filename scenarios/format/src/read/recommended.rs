@@ -1,6 +1,5 @@
 //! Reads `[recommended]`, and refuses what contradicts it.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use zipnet_facts::variable::MIN_PARTICIPANTS;
@@ -10,6 +9,7 @@ use super::topology::variable_names;
 use crate::body::Body;
 use crate::diagnostic::Kind;
 use crate::node::Role;
+use crate::reader::Value;
 use crate::recommended::metered_params;
 use crate::scenario::{Deployment, Scenario};
 use crate::value::Span;
@@ -66,14 +66,10 @@ impl Table {
         if self.replace {
             return;
         }
-        let mut weaker =
-            BTreeSet::from_iter((scenario.deployed_floors() != scenario.floors).then_some(MIN_PARTICIPANTS));
-        for deployment in &scenario.deployments {
-            weaker.extend(Role::ALL.into_iter().flat_map(|role| scenario.replaced(deployment, role)));
-        }
-        for name in weaker {
-            let found = format!("a weaker {name}; remove it, or name it in `keep`");
-            let span = only_setting(root, name).unwrap_or_else(|| span.clone());
+        for (name, value) in weaker_settings(scenario, root) {
+            let found =
+                format!("a weaker {name}; remove that variable, or add it to `keep` in `[recommended]`");
+            let span = value.unwrap_or_else(|| span.clone());
             root.reader.error(Kind::Unreachable, span, "the recommended settings", found);
         }
         let written = root.value("network").and_then(|network| network.get_ref().get("compact_records"));
@@ -83,16 +79,38 @@ impl Table {
     }
 }
 
-/// The value of a variable, if the topologies set it exactly once.
-fn only_setting(root: &mut Body<'_, '_, '_>, variable: &str) -> Option<Range<usize>> {
+/// Each variable that is weaker than recommended, with the span of its value if the file has one.
+fn weaker_settings(
+    scenario: &Scenario,
+    root: &mut Body<'_, '_, '_>,
+) -> Vec<(&'static str, Option<Range<usize>>)> {
     let main = root.value("topology");
     let others = root.value("instance").and_then(|instances| instances.get_ref().as_array());
-    let topologies = main.into_iter().chain(others.into_iter().flatten());
+    let tables = main.into_iter().chain(others.into_iter().flatten());
 
-    let tables = topologies.filter_map(|topology| topology.get_ref().as_table()).flat_map(|it| it.values());
-    let mut settings = tables.filter_map(|table| table.get_ref().get(variable));
-    let first = settings.next()?;
-    settings.next().is_none().then(|| first.span())
+    let mut weaker = Vec::new();
+    for (deployment, table) in scenario.deployments.iter().zip(tables) {
+        for role in Role::ALL {
+            for name in scenario.replaced(deployment, role) {
+                let setting = (name, value_span(table, role, name));
+                if !weaker.contains(&setting) {
+                    weaker.push(setting);
+                }
+            }
+        }
+    }
+
+    let has_weaker_floors = scenario.deployed_floors() != scenario.floors;
+    if has_weaker_floors && weaker.iter().all(|(name, _)| *name != MIN_PARTICIPANTS) {
+        weaker.push((MIN_PARTICIPANTS, None));
+    }
+    weaker
+}
+
+/// Where a topology sets the value of a variable that applies to a role.
+fn value_span(topology: &Value<'_>, role: Role, variable: &str) -> Option<Range<usize>> {
+    let span_in = |table: &str| Some(topology.get_ref().get(table)?.get_ref().get(variable)?.span());
+    span_in(&format!("{role}_env")).or_else(|| span_in("env"))
 }
 
 /// Reads `within`, which has the default and the lower bound of `zipnet join --within`.
