@@ -43,7 +43,8 @@ fn an_error_points_at_each_weaker_value() {
         Vec::from_iter(scenario(topology, "").expect_err("the scenario is invalid").iter().map(|it| it.line))
     };
     let instance = "[[instance]]\nname = 'b'\nservers = 3\naggregators = 1\nclients = 10";
-    let (weak, strict) = ("env.ZIPNET_KEY_LIFETIME = '1h'", "env.ZIPNET_KEY_LIFETIME = '2m'");
+    let weak = "env.ZIPNET_KEY_LIFETIME = '1h'";
+    let strict = "env.ZIPNET_KEY_LIFETIME = '2m'";
 
     assert_eq!(lines(weak), [9]);
     assert_eq!(lines(&format!("{strict}\nserver_{weak}")), [10]);

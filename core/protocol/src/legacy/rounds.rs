@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn an_interrupted_round_counts_once_a_server_of_its_roster_has_signed_it() {
-        let (server, stranger) = (identity(1), identity(2));
+        let server = identity(1);
+        let stranger = identity(2);
         let record = Record {
             log: LOG,
             round: ROUND,
