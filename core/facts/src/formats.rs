@@ -78,8 +78,8 @@ const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
 pub const CONVERSATION: Format<'static> = Format::new("conversation", 2).reads_from(1);
 /// The description that a node offers to its peers.
 pub const OFFER: Format<'static> = Format::new("offer", 1);
-/// Scenario files.
-pub const SCENARIO: Format<'static> = Format::new("scenario", 1);
+/// Scenario files. Version 1 simulates an open instance by default, and version 2 a deployment.
+pub const SCENARIO: Format<'static> = Format::new("scenario", 2).reads_from(1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.
 pub const TRACE: Format<'static> = Format::new("trace", 2).reads_from(1);
 /// Result lines of `zipnet-sim run --format json`.

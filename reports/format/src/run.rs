@@ -83,6 +83,9 @@ pub struct RunResult {
     /// How often each fault of the scenario fired, by its id. A fault that never fired has the count zero.
     #[serde(default)]
     pub faults: BTreeMap<String, u64>,
+    /// How often each mild fault was injected, which happens only in a scenario without faults of its own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub mild_faults: BTreeMap<String, u64>,
     /// The situations in which faults were injected: the action, the kind of node, and its last event, such as `crash
     /// leader after round-opened`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -112,7 +115,7 @@ pub struct RunResult {
     /// Whether each action, loop, check and named property of the scenario had an effect or a case.
     #[serde(default, skip_serializing_if = "Items::is_empty")]
     pub items: Items,
-    /// Whether the scenario was strict.
+    /// Only in results up to 0.1.4: whether the scenario had `[strict]`.
     #[serde(default, skip_serializing_if = "is_false")]
     pub strict: bool,
     /// The steps in the order in which they were reached.
@@ -135,7 +138,7 @@ pub struct RunResult {
     /// below the number of operators allows that.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub resigned_operators: BTreeSet<String>,
-    /// What would have failed a strict scenario, by its kind.
+    /// Only in results up to 0.1.4: the final checks that failed in a scenario without `[strict]`, by their kind.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub warnings: BTreeMap<String, String>,
     /// Why the run did not hold, unless it did.
@@ -350,6 +353,9 @@ pub struct Step {
     pub ended_s: Option<Seconds>,
     /// How it ended.
     pub outcome: StepOutcome,
+    /// The longest gap between two rounds that followed this step's actions. The time of a mild fault is left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_s: Option<Seconds>,
 }
 
 /// How a step ended.
@@ -410,6 +416,13 @@ impl RunResult {
     #[must_use]
     pub fn smallest_anonymity_set(&self) -> Option<u64> {
         self.crowds.keys().next().copied()
+    }
+
+    /// The longest gap between two rounds, with the step after whose actions it came.
+    #[must_use]
+    pub fn longest_pause(&self) -> Option<(Seconds, &Step)> {
+        let pauses = self.steps.iter().filter_map(|step| Some((step.pause_s?, step)));
+        pauses.max_by_key(|(length, _)| *length)
     }
 
     /// The result as one line of JSON, line end included.

@@ -64,7 +64,7 @@ pub fn read_recorded(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>
 
 fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let mut body = Body::new(reader, root, 0..0);
-    let schema = body.take::<Int<FORMAT, FORMAT>>("schema", None);
+    let schema = body.take::<Int<1, FORMAT>>("schema", None);
     let title = sentence(&mut body, "title");
     let prose = sentence(&mut body, "prose");
     let tags = body.take::<Option<Vec<String>>>("tags", None);

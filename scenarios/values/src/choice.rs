@@ -34,9 +34,9 @@ impl Concern {
     /// The aspects that a choice of this kind may set.
     const fn aspects(self) -> &'static [Aspect] {
         match self {
-            Self::Run => &[Aspect::Lingers],
+            Self::Run => &[Aspect::Lingers, Aspect::Node, Aspect::For],
             Self::Step => &[Aspect::Node, Aspect::Operations],
-            Self::Fault => &[Aspect::At, Aspect::Node, Aspect::For, Aspect::Operations],
+            Self::Fault => &[Aspect::At, Aspect::Node, Aspect::For, Aspect::Operations, Aspect::Kind],
             Self::Workload => &[Aspect::Bytes, Aspect::For, Aspect::Node, Aspect::Withdrawn],
             Self::Power => &[Aspect::Remains],
             Self::Link => &[Aspect::Takes, Aspect::Lost, Aspect::Again, Aspect::Overtaken],

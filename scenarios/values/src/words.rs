@@ -67,7 +67,7 @@ words! {
 words! {
     /// The kind of random decision that a choice records. It determines the choice's subject.
     Concern {
-        /// The whole run. The subject is `end`.
+        /// The whole run. The subject is `end`, `founder` or `operator`.
         Run = "run",
         /// A step that picks a node or cuts the power. The subject is its id.
         Step = "step",
@@ -93,7 +93,7 @@ words! {
         At = "at_ms",
         /// The number of the node. The default is the first eligible node.
         Node = "node",
-        /// The duration of a fault, the size of a clock jump, or the deadline of a message. The default is the minimum.
+        /// The duration of a fault or of the operator's delay, the size of a clock jump, or the deadline of a message. The default is the minimum.
         For = "for_ms",
         /// How many more operations a disk completes before its power fails. By default it fails at once.
         Operations = "operations",
@@ -111,6 +111,8 @@ words! {
         Overtaken = "overtaken",
         /// The time after which a message is withdrawn. The default is the minimum.
         Withdrawn = "withdrawn_ms",
+        /// The kind of a mild fault, counted from 1. By default there is none.
+        Kind = "kind",
     }
 }
 

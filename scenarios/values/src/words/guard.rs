@@ -78,6 +78,8 @@ words! {
         OutdatedList = "outdated-list",
         /// Like `lost-messages`, but fewer than 20 of them were sent. Unless it is declared, it counts as `lost-messages`.
         ExpiredMessages = "expired-messages",
+        /// The servers have replaced a log that had rounds, although the committee secret and round parameters are the same.
+        LostLog = "lost-log",
     }
 }
 

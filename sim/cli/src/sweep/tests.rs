@@ -95,6 +95,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         steps: Vec::new(),
         not_controlled: Vec::new(),
         resigned_operators: [].into(),
+        mild_faults: [].into(),
         failure: None,
         checkpoints: Vec::new(),
         choices: Vec::new(),

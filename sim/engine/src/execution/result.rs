@@ -80,6 +80,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
         activity: counters.activity,
         lingered_s: Seconds::from_nanos(lingered_nanos),
         faults: run.faults.counts(),
+        mild_faults: BTreeMap::new(),
         situations: run.cluster.coverage().clone(),
         sometimes: run.expectations.sometimes.results(),
         thresholds,

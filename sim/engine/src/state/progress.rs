@@ -89,6 +89,7 @@ impl<'a> Progress<'a> {
             started_s: Seconds::from_nanos(start.at().0),
             ended_s: None,
             outcome: StepOutcome::Unfinished,
+            pause_s: None,
         });
         self.first_starts.entry(step.id.clone()).or_insert(start.at());
 
