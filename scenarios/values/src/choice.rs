@@ -92,6 +92,7 @@ impl Aspect {
             | Self::Node
             | Self::Operations
             | Self::Bytes
+            | Self::Kind
             | Self::Remains => (1 << 32) - 1,
         }
     }
