@@ -30,7 +30,7 @@ def arguments() -> argparse.Namespace:
     commands = parser.add_subparsers(dest="command", required=True)
     commands.add_parser("build", help="only build the instrumented simulator")
     sample = commands.add_parser("score", help="try a random sample of mutants")
-    covered = commands.add_parser("coverage", help="check the coverage of functions and decisions")
+    covered = commands.add_parser("coverage", help="check which functions the simulations enter")
     one = commands.add_parser("with", help="run zipnet-sim with one mutant")
     one.add_argument("name", help="the mutant's name")
     one.add_argument("arguments", nargs=argparse.REMAINDER, help="the arguments of zipnet-sim")
@@ -63,13 +63,9 @@ def check_score(built: Build, options: argparse.Namespace, pool: ThreadPoolExecu
 
 def check_coverage(built: Build, options: argparse.Namespace, pool: ThreadPoolExecutor) -> list[str]:
     unsimulated = coverage.places(coverage.UNSIMULATED.read_text().splitlines())
-    guarantees = coverage.read_guarantees(coverage.GUARANTEES.read_text())
-    tested = {slot for target in units.prepare(pool) for slot in target.slots}
     sweeps = suites.record_all(built, options.suites.resolve(), pool, options.reuse)
     runs = [run for sweep in sweeps for run in sweep.runs]
-    errors = coverage.functions(built.sites, runs, unsimulated)
-    errors += coverage.decisions(built.sites, runs, guarantees, tested)
-    return failed(sweeps) + errors
+    return failed(sweeps) + coverage.functions(built.sites, runs, unsimulated)
 
 
 def failed(sweeps: list[suites.Sweep]) -> list[str]:

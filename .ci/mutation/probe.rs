@@ -5,7 +5,6 @@ extern crate std;
 use core::cmp::Ordering;
 use core::sync::atomic::Ordering::Relaxed;
 use core::sync::atomic::{AtomicBool, AtomicUsize};
-use std::io::Write as _;
 
 /// Which slots this process has set. The size is fixed, so that other probes do not change this crate.
 pub static SLOTS: [AtomicBool; 1 << 16] = [const { AtomicBool::new(false) }; 1 << 16];
@@ -17,17 +16,7 @@ const UNSET: usize = usize::MAX - 1;
 #[inline(always)]
 pub fn hit(slot: usize) {
     if !SLOTS[slot].load(Relaxed) {
-        set(slot);
-    }
-}
-
-/// A test binary has no `main` of its own that could save [`SLOTS`], so it adds each new one to a file.
-#[cold]
-fn set(slot: usize) {
-    SLOTS[slot].store(true, Relaxed);
-    if let Some(path) = std::env::var_os("SLOTS_FILE") {
-        let mut file = std::fs::File::options().append(true).open(path).expect("the file exists");
-        file.write_all(std::format!("{slot}\n").as_bytes()).expect("the file is writable");
+        SLOTS[slot].store(true, Relaxed);
     }
 }
 
@@ -69,13 +58,4 @@ pub fn continues(slot: usize, is_or: bool, left: bool) -> bool {
 #[inline(never)]
 pub fn compare(slot: usize, wanted: Ordering, or_equal: bool, found: Option<Ordering>) -> bool {
     if found == Some(Ordering::Equal) { or_equal ^ !keeps(slot) } else { found == Some(wanted) }
-}
-
-/// Sets the slot for an error.
-#[inline(always)]
-pub fn tried<T, E>(slot: usize, result: Result<T, E>) -> Result<T, E> {
-    if result.is_err() {
-        hit(slot);
-    }
-    result
 }

@@ -1,7 +1,7 @@
-"""Finds the places in Rust source that get a probe, and the mutants and outcomes of each.
+"""Finds the places in Rust source that get a probe, and the mutants of each.
 
-A probe owns consecutive slots. A run sets a slot when it takes that outcome, or when the mutant with that number would
-have computed something else. probe.rs has the other half of each probe.
+A probe owns consecutive slots. A run sets a slot when it enters that function, or when the mutant with that number
+would have computed something else. probe.rs has the other half of each probe.
 """
 
 import re
@@ -38,11 +38,13 @@ class Edit:
 
 @dataclass(frozen=True)
 class Slot:
-    # What a run has done if it sets the slot. Empty unless coverage counts it.
-    outcome: str = ""
-    # The kind of its mutant, and the code that the mutant amounts to. Empty if it has no mutant.
+    # The kind of its mutant, and the code that the mutant amounts to.
     change: str = ""
     replacement: str = ""
+
+
+# The slot at the start of a function, which has no mutant.
+ENTRY = Slot()
 
 
 @dataclass
@@ -59,7 +61,7 @@ class Site:
 
     def name(self, slot: Slot) -> str:
         """Identifies a slot for as long as its own code is unchanged."""
-        return digest(self.file, self.function, self.code, str(self.occurrence), slot.change or slot.outcome)[:8]
+        return digest(self.file, self.function, self.code, str(self.occurrence), slot.change)[:8]
 
 
 def text(node: Node | None) -> str:
@@ -141,7 +143,7 @@ class Finder:
         if name == "fmt" or "const" in "".join(modifiers):
             return
         outer, self.function = self.function, name
-        self.add(function, [Slot("entered")], at_start(body), f"fn {name}")
+        self.add(function, [ENTRY], at_start(body), f"fn {name}")
         result = text(function.child_by_field_name("return_type"))
         only_asserts = not result and bool(ONLY_ASSERTS.fullmatch(name))
         if not only_asserts and result != "String":
@@ -168,7 +170,6 @@ class Finder:
             if operator in BOUNDARY:
                 self.comparison(node, operator)
             self.statement(node)
-            self.branches(node)
             for part in outside_tests(node):
                 self.visit(part, self.is_condition(node, part))
 
@@ -184,8 +185,8 @@ class Finder:
         code = one_line(text(node))
         if node.type != "boolean_literal" and not HOOK.search(code):
             # The condition is still evaluated, so its side effects remain.
-            slots = [Slot("false", "true", f"{code} || true"), Slot("true", "false", f"{code} && false")]
-            self.add(node, [*slots, Slot("", "negated", f"!({code})")], around(node, "@::decide(#, ", ")"))
+            slots = [Slot("true", f"{code} || true"), Slot("false", f"{code} && false")]
+            self.add(node, [*slots, Slot("negated", f"!({code})")], around(node, "@::decide(#, ", ")"))
 
     def connective(self, node: Node, operator: str) -> None:
         left, sign, right = child(node, "left"), child(node, "operator"), child(node, "right")
@@ -193,7 +194,7 @@ class Finder:
             other, is_or = ("||", "false") if operator == "&&" else ("&&", "true")
             edits = around(node, f"(if @::continues(#, {is_or}, ", f" }} else {{ {is_or} != @::is_active(#) }})")
             edits.insert(1, Edit(sign.start_byte, sign.end_byte, ") {"))
-            self.add(node, [Slot("", "operator", one_line(f"({text(left)}) {other} ({text(right)})"))], edits)
+            self.add(node, [Slot("operator", one_line(f"({text(left)}) {other} ({text(right)})"))], edits)
         self.visit(left, True)
         self.visit(right, True)
 
@@ -202,34 +203,13 @@ class Finder:
         arguments = f"::core::cmp::Ordering::{'Less' if '<' in operator else 'Greater'}, {str('=' in operator).lower()}"
         edits = around(node, f"@::compare(#, {arguments}, PartialOrd::partial_cmp(&(", ")))")
         edits.insert(1, Edit(sign.start_byte, sign.end_byte, "), &("))
-        self.add(node, [Slot("", "boundary", one_line(f"{text(left)} {BOUNDARY[operator]} {text(right)}"))], edits)
+        self.add(node, [Slot("boundary", one_line(f"{text(left)} {BOUNDARY[operator]} {text(right)}"))], edits)
 
     def statement(self, node: Node) -> None:
         if node.type == "expression_statement" and parts(node)[0].type in DELETABLE:
             code = one_line(text(node))
             if not HOOK.search(code) and not NO_EFFECT.fullmatch(code):
-                self.add(node, [Slot("", "deleted")], around(node, "if @::keeps(#) { ", " }"))
-
-    def branches(self, node: Node) -> None:
-        """Adds the outcomes that no condition stands for. They have no mutants."""
-        if node.type == "match_arm":
-            pattern, value = child(node, "pattern"), child(node, "value")
-            self.add(pattern, [Slot("matched")], around(value, "{ @::hit(#); ", " }"))
-        elif node.type == "let_declaration" and (otherwise := node.child_by_field_name("alternative")):
-            code = f"let {text(child(node, 'pattern'))} = {text(child(node, 'value'))}"
-            self.add(node, [Slot("unmatched")], at_start(otherwise), code)
-        elif node.type == "if_expression" and child(node, "condition").type in ("let_condition", "let_chain"):
-            condition, otherwise = child(node, "condition"), node.child_by_field_name("alternative")
-            if not HOOK.search(text(condition)):
-                added = [Edit(node.end_byte, node.end_byte, " else { @::hit(#); }", True)]
-                edits = around(parts(otherwise)[0], "{ @::hit(#); ", " }") if otherwise else added
-                self.add(condition, [Slot("unmatched")], edits)
-                self.add(condition, [Slot("matched")], at_start(child(node, "consequence")))
-        elif node.type == "try_expression":
-            # Other errors were decided by the function that returned them.
-            call = parts(node)[0]
-            if text(call.child_by_field_name("function")).endswith((".ok_or", ".ok_or_else", ".map_err")):
-                self.add(call, [Slot("error")], around(call, "@::tried(#, ", ")"))
+                self.add(node, [Slot("deleted")], around(node, "if @::keeps(#) { ", " }"))
 
 
 def instrument(source: bytes, sites: list[Site], module: str) -> tuple[bytes, list[range]]:

@@ -12,7 +12,6 @@ from pathlib import Path
 from unittest.mock import patch
 
 from . import FOLDERS, ROOT, Failure, build, coverage, score, sites, suites, trial, units, write
-from .coverage import Guarantees, Place
 from .sites import Site
 from .suites import Run, Sweep
 from .trial import Test, Tests
@@ -210,9 +209,6 @@ class Units(Quiet):
         self.assertIn("(unit test: sets_1): cargo test -p a --test outer", output.getvalue())
         self.assertIn("The simulations found 0, and the unit tests 2 of the rest.", output.getvalue())
 
-        tests.units[0].calibrate()
-        self.assertEqual(tests.units[0].slots, {0, 1, 2, 3}, "the function's entry and its three statements")
-
     def test_a_failure_counts_only_if_it_repeats_and_needs_the_mutant(self) -> None:
         def find(script: str, timeout_s: float = 60) -> str:
             write(self.folder / "tests", f"#!/bin/sh\n{script}".encode())
@@ -226,40 +222,6 @@ class Units(Quiet):
 
 
 class Coverage(Quiet):
-    def test_an_outcome_needs_three_runs_without_a_defect(self) -> None:
-        found, listed = sites_of("fn a() { if b {} }"), [Place("core/a.rs", "a")]
-        runs = [run(0, 1, 2), run(1, 1, 2), run(2, 1), run(3, 2, has_defect=True)]
-        exception = Place("core/a.rs", code="b", outcome="true")
-        strict, lenient = Guarantees(listed), Guarantees(listed, [exception])
-        error = "core/a.rs:1 a: `b` is true in 2 of the runs and in no unit test"
-        self.assertEqual(coverage.decisions(found, runs, strict), [error])
-        self.assertEqual(coverage.decisions(found, runs, lenient), [])
-        self.assertEqual(coverage.decisions(found, [*runs, run(4, 2)], strict), [])
-        self.assertIn("needless", coverage.decisions(found, [*runs, run(4, 2)], lenient)[0])
-        self.assertIn("no decision", coverage.decisions(found, runs, Guarantees([Place("core/a.rs", "renamed")]))[-1])
-
-    def test_a_run_that_two_sweeps_make_counts_once(self) -> None:
-        found, runs = sites_of("fn a() { if b {} }"), [run(seed, 1, 2) for seed in (0, 1, 1)]
-        self.assertIn("in 2 of the runs", coverage.decisions(found, runs, Guarantees([]))[0])
-
-    def test_a_unit_test_counts_only_if_it_takes_the_outcome_in_a_listed_module(self) -> None:
-        found, runs = sites_of("fn a() { if b {} }"), [run(seed, 1) for seed in range(3)]
-        listed = Guarantees([], unit_tested=[Place("core/a.rs")])
-        self.assertEqual(coverage.decisions(found, runs, listed, {2}), [])
-        self.assertIn("in no unit test", coverage.decisions(found, runs, listed, {1})[0])
-        self.assertEqual(len(coverage.decisions(found, runs, Guarantees([]), {2})), 1)
-        self.assertIn("needless", coverage.decisions(found, [run(seed, 1, 2) for seed in range(3)], listed, {2})[0])
-
-    def test_a_module_counts_unless_it_is_exempt_by_name(self) -> None:
-        def errors(decisions: str, exempt: str) -> list[str]:
-            lists = coverage.read_guarantees(f"decisions.all = [{decisions}]\nexempt.core = '{exempt}'")
-            return coverage.decisions(sites_of("fn a() { if b {} } fn c() { if d {} }"), [], lists)
-
-        self.assertEqual(len(errors("", "")), 4)
-        self.assertEqual(errors("", "a"), [])
-        self.assertEqual(errors("'core/a.rs a'", "a"), errors("", "")[:2])
-        self.assertEqual(errors("", "a gone"), ["no decision is at core/gone.rs"])
-
     def test_the_functions_that_no_run_enters_are_exactly_those_listed(self) -> None:
         errors = coverage.functions(
             sites_of("fn a() {} fn b() {} fn c() {}"), [run(0, 0)], coverage.places(["core a b"])
@@ -274,11 +236,8 @@ class Repository(Quiet):
         found = [site for name in names for site in sites.find(name, files[name])]
         build.number(found)
         score.harmless(score.mutants_of(found))
-        lists = coverage.read_guarantees(coverage.GUARANTEES.read_text())
-        outcomes = coverage.outcomes_of(found)
-        branches = [outcome for outcome in outcomes if outcome.slot.outcome != "entered"]
-        places = lists.listed + lists.exceptions + lists.exempt + lists.unit_tested
-        self.assertEqual(coverage.compare(branches, places)[1], [])
+        exceptions = coverage.places(coverage.UNSIMULATED.read_text().splitlines())
+        self.assertEqual([place for place in exceptions if not any(map(place.has, found))], [])
 
     def test_the_instrumented_simulator_can_run_the_real_suites(self) -> None:
         words = {word for sweep in suites.sweeps_of(ROOT / ".ci/suites.sh", ROOT) for word in sweep}

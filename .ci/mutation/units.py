@@ -4,11 +4,10 @@ import os
 import re
 import signal
 import subprocess
-import tempfile
 import time
 import tomllib
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 from . import COPY, FOLDERS, Failure, digest, say
@@ -30,19 +29,15 @@ class Target:
     folder: Path
     # Elapsed time, not CPU time, because a mutant can make a test wait forever.
     timeout_s: float = 3600
-    # The slots that its tests set without a mutant.
-    slots: set[int] = field(default_factory=set)
 
     @property
     def identity(self) -> str:
         return digest(self.binary.read_bytes())
 
     def calibrate(self) -> None:
-        """Checks that the tests pass without a mutant, and notes their slots and how long they take."""
+        """Checks that the tests pass without a mutant, and notes how long they take."""
         start = time.monotonic()
-        with tempfile.NamedTemporaryFile("r") as file:
-            self.must_pass([], {"SLOTS_FILE": file.name})
-            self.slots = {int(line) for line in file}
+        self.must_pass([])
         self.timeout_s = 60 + 5 * (time.monotonic() - start)
 
     def find(self, slot: int) -> str:
@@ -53,12 +48,12 @@ class Target:
         candidates = [(name, ["--exact", name]) for name in names] or [(ending, [])]
         for failure, arguments in candidates:
             if failure and self.run(arguments, mutant)[1]:
-                self.must_pass(arguments, {})
+                self.must_pass(arguments)
                 return failure
         return ""
 
-    def must_pass(self, arguments: list[str], variables: dict[str, str]) -> None:
-        names, ending = self.run(arguments, variables)
+    def must_pass(self, arguments: list[str]) -> None:
+        names, ending = self.run(arguments, {})
         if ending:
             raise Failure(f"this fails without a mutant: {self.command} ({', '.join(names) or ending})")
 
