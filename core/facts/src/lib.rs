@@ -1,8 +1,8 @@
 //! The facts that a node may log: typed, serializable, and without a field for a payload, a key, a pad or a client's
 //! network address. Only [`Fact::line`] renders them as text.
 //!
-//! The crate also holds the other tables that nodes and tools share: [settings](variable), [exit codes](exit) and
-//! [format versions](formats).
+//! The crate also holds the other tables that nodes and tools share: [settings](variable), [exit codes](exit),
+//! [format versions](formats) and the [rounds of a new deployment](deployment).
 
 #![no_std]
 
@@ -11,6 +11,7 @@ extern crate alloc;
 extern crate std;
 
 pub mod change;
+pub mod deployment;
 pub mod duration;
 pub mod exit;
 pub mod fact;

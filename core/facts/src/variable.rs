@@ -12,6 +12,7 @@ use zipnet_core::wire::registry::CLIENTS_MAX;
 
 pub use self::policy::{Origin, Policy, Recommended, Reload, Scope, Weakens, recommended_floor};
 pub use self::weaker::GroupSize;
+use crate::deployment;
 
 /// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,7 +151,7 @@ impl Variable {
     #[must_use]
     pub fn recommended(&self, listed: u32) -> Option<String> {
         match self.policy().recommended {
-            Recommended::Default | Recommended::Generated => None,
+            Recommended::Default | Recommended::Generated | Recommended::Coded => None,
             Recommended::Fixed(value) => Some(value.to_string()),
             Recommended::Floor => {
                 let max_absent = Policy::of(MAX_ABSENT).recommended.fixed()?.parse().ok()?;
@@ -164,7 +165,7 @@ impl Variable {
 macro_rules! variables {
     ($(
         $constant:ident = $name:literal, $roles:expr, $holds:expr, $unset:expr, $help:literal,
-        [$recommended:ident $(($value:literal))?, $scope:ident, $weakens:ident, $reload:ident, $origin:ident]
+        [$recommended:ident $(($value:expr))?, $scope:ident, $weakens:ident, $reload:ident, $origin:ident]
         $($mark:ident)*;
     )+) => {
         $(#[doc = $help] pub const $constant: &str = $name;)+
@@ -302,7 +303,7 @@ variables! {
     LAYOUT = "ZIPNET_LAYOUT", ALL, Holds::Layout, Unset::Value("slots"),
         "How messages share a round: random slots, or a code without collisions. Like the sizes, it must be \
          the same on all nodes",
-        [Default, Shared, Never, Restart, Descriptor];
+        [Coded, Shared, Never, Restart, Descriptor];
     NUM_SLOTS = "ZIPNET_NUM_SLOTS", ALL, Holds::Size, Unset::Value("64"),
         "Slot layout: number of slots in a round",
         [Default, Shared, Never, Restart, Descriptor];
@@ -314,13 +315,13 @@ variables! {
         [Default, Shared, Never, Restart, Descriptor];
     ROW_BYTES = "ZIPNET_ROW_BYTES", ALL, Holds::Size, Unset::Value("32"),
         "Coded layout: bytes in each of a round's 480 rows, at most 128",
-        [Default, Shared, Never, Restart, Descriptor];
+        [Coded, Shared, Never, Restart, Descriptor];
     MAX_MESSAGE_BYTES = "ZIPNET_MAX_MESSAGE_BYTES", ALL, Holds::Size, Unset::Value("1024"),
         "Coded layout: length of the longest message",
         [Default, Shared, Never, Restart, Descriptor];
     ROUND_PERIOD = "ZIPNET_ROUND_PERIOD", SERVER, Holds::Time, Unset::Value("3s"),
         "Interval between rounds",
-        [Default, Shared, Never, Restart, Description];
+        [Fixed(deployment::ROUND_PERIOD), Shared, Never, Restart, Description];
     ROUND_DEADLINE = "ZIPNET_ROUND_DEADLINE", SERVER, Holds::Time, Unset::Value("15s"),
         "Time after which an unfinished round is abandoned",
         [Default, Shared, Never, Restart, Node];
@@ -346,7 +347,7 @@ variables! {
         [Default, Equal, Raising, Restart, Node] for_publishing;
     SEND_DELAY = "ZIPNET_SEND_DELAY", CLIENT, Holds::Rounds, Unset::Value("0"),
         "Mean number of rounds that a message waits at random, at most 1000; give all clients the same value",
-        [Fixed("3"), Equal, Lowering, Restart, Description] for_publishing;
+        [Fixed(deployment::SEND_DELAY), Equal, Lowering, Restart, Description] for_publishing;
     STRANGERS_MAX = "ZIPNET_STRANGERS_MAX", DIALLED, Holds::Count { most: STRANGERS_MOST }, Unset::Value("4096"),
         "Maximum number of connections from unregistered peers",
         [Default, Shared, Never, Restart, Node];

@@ -164,6 +164,9 @@ impl Scenario {
         match variable.name {
             ROUND_PERIOD if self.is_metered() => return Some(METERED_PERIOD.to_owned()),
             SEND_DELAY if self.is_metered() => return Some(METERED_SEND_DELAY.to_owned()),
+            // Stored files keep their period, and the delay that suits a server's default period.
+            ROUND_PERIOD => return None,
+            SEND_DELAY => return Some("3".to_owned()),
             _ => {}
         }
 

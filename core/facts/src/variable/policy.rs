@@ -66,6 +66,8 @@ pub enum Recommended {
     Fixed(&'static str),
     /// The [`recommended_floor`] of the group.
     Floor,
+    /// No variable: the descriptor has the coded layout, with the group's [`row_bytes`](crate::deployment::row_bytes).
+    Coded,
     /// A name, secret, path, address or list that is particular to the deployment.
     Generated,
 }
@@ -173,7 +175,7 @@ mod tests {
     use std::{format, vec};
 
     use super::*;
-    use crate::{VARIABLES, manual};
+    use crate::{VARIABLES, deployment, manual};
 
     #[test]
     fn the_reference_of_policies_is_current() {
@@ -198,6 +200,7 @@ mod tests {
             Recommended::Default => "the default",
             Recommended::Fixed(value) => &format!("`{value}`"),
             Recommended::Floor => "half of the clients, at least 2",
+            Recommended::Coded => &format!("coded, with rows of at least {} bytes", deployment::row_bytes(0)),
             Recommended::Generated => "generated",
         };
         let weakens = match policy.weakens {

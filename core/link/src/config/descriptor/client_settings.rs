@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::types::id::Role;
-use zipnet_facts::variable::{Holds, Origin, Scope};
-use zipnet_facts::{VARIABLES, Variable, duration};
+use zipnet_facts::variable::{Holds, Origin, ROUND_PERIOD, SEND_DELAY, Scope};
+use zipnet_facts::{VARIABLES, Variable, deployment, duration};
 
 use super::Unreadable;
 use crate::config::reader::Reader;
@@ -27,14 +27,19 @@ impl ClientSettings {
         })
     }
 
-    /// The settings of a new deployment.
+    /// The settings for an instance whose round period is unknown. They are those of a new deployment, except that the
+    /// send delay suits a server's default period.
     #[must_use]
     pub fn recommended() -> Self {
         let setting = |variable: &Variable| {
             let value = variable.policy().recommended.fixed().or(variable.default())?;
             Some((variable.name, canonical(variable, value)?))
         };
-        Self(Self::variables().filter_map(setting).collect())
+        let mut settings = BTreeMap::from_iter(Self::variables().filter_map(setting));
+
+        let period = Variable::named(ROUND_PERIOD).and_then(Variable::default).and_then(parse_duration);
+        settings.extend(period.map(|period| (SEND_DELAY, deployment::send_delay_at(period).to_string())));
+        Self(settings)
     }
 
     /// A variable's name in a descriptor's file, such as `send_delay`.

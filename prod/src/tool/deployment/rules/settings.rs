@@ -7,8 +7,7 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
 use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
-    GroupSize, KEY_LIFETIME, MAX_ABSENT, Origin, Policy, ROUND_PERIOD, Recommended, SEND_DELAY,
-    SEND_DELAY_MOST,
+    GroupSize, KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST,
 };
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 use zipnet_node::config::parse_duration;
@@ -22,7 +21,7 @@ pub(crate) struct Shared {
     pub(crate) help: &'static str,
 }
 
-/// The syntax of each setting with [`Origin::Description`], in the order of the description's file.
+/// The syntax of each setting with [`Origin::Description`](zipnet_facts::variable::Origin), in the order of the description's file.
 pub(crate) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
@@ -73,8 +72,7 @@ fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Resu
 
 /// Whether each operator chooses this setting, unless the description has it.
 pub(crate) fn is_optional(variable: &str) -> bool {
-    let policy = Policy::of(variable);
-    policy.origin == Origin::Description && policy.recommended == Recommended::Default
+    variable == ROUND_PERIOD
 }
 
 impl Shared {
@@ -116,6 +114,8 @@ pub(crate) fn weakens(
 
 #[cfg(test)]
 mod tests {
+    use zipnet_facts::variable::Origin;
+
     use super::*;
 
     #[test]
