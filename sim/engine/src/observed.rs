@@ -17,6 +17,7 @@ pub(crate) use self::node::{Members, ObservedNode};
 use self::refusals::Refusals;
 pub(crate) use self::rounds::LastRound;
 use self::rounds::Rounds;
+use self::series::CodedSeries;
 use crate::site::cast::{Cast, NodeId};
 use crate::site::{Started, Told};
 
@@ -24,6 +25,7 @@ mod log;
 mod node;
 mod refusals;
 mod rounds;
+mod series;
 
 /// Accumulates the reports of all nodes.
 #[derive(Debug, Default)]
@@ -32,6 +34,7 @@ pub(crate) struct ObservedState {
     /// The sequence number of the latest event.
     sequence: u64,
     rounds: Rounds,
+    series: CodedSeries,
     refusals: Refusals,
     /// The stall causes that nodes have logged, oldest first.
     stall_causes: Vec<LoggedCause>,
@@ -88,6 +91,8 @@ pub(crate) struct Totals {
     pub(crate) lost: u64,
     /// Those of them that ended in a client's queue.
     pub(crate) unsent: u64,
+    /// Those of them that a coded series delivered, but that expired before its end.
+    pub(crate) delivered_unreported: u64,
 }
 
 impl Mark {
@@ -204,6 +209,7 @@ impl ObservedState {
             landed: count(landed),
             lost: count(outcomes - landed),
             unsent: self.nodes.iter().map(ObservedNode::unsent).sum(),
+            delivered_unreported: self.series.delivered_unreported(),
         }
     }
 
@@ -257,6 +263,9 @@ impl ObservedState {
 
         self.nodes[node].apply(now, fact);
         self.rounds.apply(&self.nodes[node], self.sequence, now, fact);
+        if !self.nodes[node].is_byzantine() {
+            self.series.apply(self.nodes[node].home(), fact);
+        }
         self.apply_to_committee(node, fact);
         self.apply_to_refusals(node, fact);
         if let Fact::Stalled { causes } = fact {

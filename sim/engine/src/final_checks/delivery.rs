@@ -54,7 +54,7 @@ pub(super) async fn check<S: Site>(run: &mut Run<'_, S>) -> StepResult<bool> {
 
 /// A note on the messages so far, if many were lost and none has landed.
 pub(super) fn losses(totals: Totals, declared: &Strict) -> Option<Note> {
-    if totals.landed > 0 || totals.lost < LOST_MANY {
+    if totals.landed + totals.delivered_unreported > 0 || totals.lost < LOST_MANY {
         return None;
     }
 
