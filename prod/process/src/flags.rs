@@ -15,7 +15,7 @@ use zipnet_node::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_ad
 use crate::terminal;
 #[doc(hidden)]
 pub use crate::terminal::{
-    cut_off, escape as tame, finish, fitted, is_cut_off, raw_to_stdout as print,
+    cut_off, escape as tame, finish, is_cut_off, raw_to_stdout as print,
     raw_to_stdout_async as print_patiently, to_stderr as say,
 };
 

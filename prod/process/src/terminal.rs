@@ -101,9 +101,13 @@ pub fn to_stderr(text: &str) {
     drop(to.write_all(format!("{text}\n").as_bytes()).and_then(|()| to.flush()));
 }
 
-/// Wraps long lines at spaces if `stream` is a terminal. Pipes and files get whole lines.
+/// Wraps long lines at spaces if standard output is a terminal. Pipes and files get whole lines.
 #[must_use]
-pub fn fitted(stream: &Term, text: &str) -> String {
+pub fn fitted_to_stdout(text: &str) -> String {
+    fitted(&Term::stdout(), text)
+}
+
+fn fitted(stream: &Term, text: &str) -> String {
     stream.size_checked().map_or_else(|| text.to_owned(), |(_, columns)| wrapped(text, columns.into()))
 }
 

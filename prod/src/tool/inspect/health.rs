@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgAction, ArgMatches, Command};
-use console::Term;
 use futures_util::future::join_all;
 use serde_json::{Value, json};
 
@@ -57,7 +56,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             let verdict = if healthy { "healthy" } else { "unhealthy" };
             // One node must not be able to add a line about another.
             let line = format!("{target} is {verdict}: {}\n", terminal::one_line(&detail));
-            terminal::to_stdout(&terminal::fitted(&Term::stdout(), &line));
+            terminal::to_stdout(&terminal::fitted_to_stdout(&line));
         }
     }
     Ok(u8::from(!all_healthy))

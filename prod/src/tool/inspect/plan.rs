@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Command};
-use console::Term;
 use serde_json::Value;
 
 use crate::error::{CliError, Outcome, bail};
@@ -43,7 +42,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let format = if flags::is_json(matches) { "" } else { "?table" };
     let answer = target.ask(&format!("/plan/{step}/{peer}{format}")).await?;
     if !flags::is_json(matches) {
-        terminal::to_stdout(&terminal::fitted(&Term::stdout(), &answer.body));
+        terminal::to_stdout(&terminal::fitted_to_stdout(&answer.body));
     } else if serde_json::from_str::<Value>(&answer.body).is_ok() {
         terminal::raw_to_stdout(&answer.body);
     } else {

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgMatches, Command};
-use console::Term;
 
 use super::watch;
 use crate::error::{CliError, Outcome};
@@ -25,5 +24,5 @@ async fn report(target: &Target, json: bool) -> Result<String, CliError> {
     if json {
         return target.text("/status").await;
     }
-    target.text("/status?table").await.map(|text| terminal::fitted(&Term::stdout(), &text))
+    target.text("/status?table").await.map(|text| terminal::fitted_to_stdout(&text))
 }

@@ -9,7 +9,7 @@ use zipnet_reports::words::counted_len;
 
 use super::Shape;
 use super::activity::{Activity, Counted};
-use super::ledger::Ledger;
+use super::ledger::{Ledger, outcomes_text};
 use super::reference::Reference;
 use super::rounds::Rounds;
 use super::synthetic::{LIMITS, Seen};
@@ -205,9 +205,7 @@ impl fmt::Display for Cost {
             f,
             "duration      p50 {round_ms_p50:.1} ms, p99 {round_ms_p99:.1} ms, max {round_ms_max:.1} ms"
         )?;
-        let outcomes =
-            Vec::from_iter(self.messages.iter().map(|(outcome, count)| format!("{count} {outcome}")));
-        let outcomes = if outcomes.is_empty() { "none".to_owned() } else { outcomes.join(", ") };
+        let outcomes = outcomes_text(&self.messages);
         writeln!(f, "{}", labelled("messages", &format!("{outcomes}, including unmeasured rounds")))?;
         writeln!(f, "registration  {}", counted_len(self.registration_rounds, "round"))?;
         writeln!(

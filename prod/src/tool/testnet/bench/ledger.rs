@@ -1,6 +1,7 @@
 //! The messages that clients sent, compared with what the rounds broadcast.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
@@ -87,6 +88,15 @@ impl Ledger {
         }
         (counts, failures)
     }
+}
+
+/// The counts of [`Ledger::settle`] as a phrase, such as `2 collided, 118 landed`.
+pub(super) fn outcomes_text(counts: &BTreeMap<impl Display, usize>) -> String {
+    if counts.is_empty() {
+        return "none".to_owned();
+    }
+    let outcomes = Vec::from_iter(counts.iter().map(|(outcome, count)| format!("{count} {outcome}")));
+    outcomes.join(", ")
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use zipnet_world::world::random;
 
 use super::growth::{Usage, Watch};
 use super::instance::Instance;
-use super::ledger::{Ledger, MESSAGE};
+use super::ledger::{Ledger, MESSAGE, outcomes_text};
 use super::rounds::Rounds;
 use super::{Interrupt, Shape, count, count_option, report, time, time_option, unless_interrupted};
 use crate::error::{CliError, Outcome};
@@ -101,9 +101,7 @@ impl core::fmt::Display for Summary {
             "duration   p50 {:.1} ms, p99 {:.1} ms, max {:.1} ms",
             self.round_ms_p50, self.round_ms_p99, self.round_ms_max
         )?;
-        let fates: Vec<_> = self.messages.iter().map(|(fate, count)| format!("{count} {fate}")).collect();
-        let fates = if fates.is_empty() { "none".to_owned() } else { fates.join(", ") };
-        writeln!(f, "messages   {fates}")?;
+        writeln!(f, "messages   {}", outcomes_text(&self.messages))?;
         self.write_growth(f)
     }
 }
