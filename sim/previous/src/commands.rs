@@ -66,8 +66,10 @@ pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World)
             let fits = node.offer_history(&history);
             assert!(fits, "the previous release sends only shorter histories");
         }
+        Control::Offer(offer) => node.offer(by_wire(&offer)),
+        Control::Offers(reply) => reply.send(by_wire(&node.offers().await?)).ok()?,
         // Its view is of another type.
-        Control::View(_) | Control::Offer(_) | Control::Offers(_) => {}
+        Control::View(_) => {}
         other => panic!("an old node cannot be sent {other:?}"),
     }
     Some(())

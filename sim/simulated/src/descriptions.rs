@@ -105,7 +105,7 @@ impl Machines {
 
     fn makes_offers(&self, node: NodeId) -> bool {
         let takes_part = self.cast.get(node).role != Role::Client && !self.cast.runs_as_relay(node);
-        takes_part && self.get(node).previous.is_none() && !self.descriptions.lists.is_empty()
+        takes_part && !self.descriptions.lists.is_empty()
     }
 
     /// The first description that one of these running nodes holds, but should never have got.

@@ -47,8 +47,6 @@ struct NodeState {
     index: usize,
     peer: PeerId,
     duty: Duty,
-    /// Whether it runs the previous release. An aggregator of 0.1.3 fetches no records from its standby.
-    is_opaque: bool,
     /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
     owed: BTreeSet<Place>,
     /// How many rounds a history keeps, if records expire within the run.
@@ -135,9 +133,8 @@ impl Completeness {
     fn follow_node(&mut self, subject: &Subject, seen: Seen<'_>) {
         let node = self.node_mut(subject.node);
         match seen {
-            Seen::Started(start) => {
+            Seen::Started(_) => {
                 node.peer = subject.peer;
-                node.is_opaque = start.is_opaque;
                 node.duty = match subject.role {
                     Role::Server => Duty::Server(Vec::new()),
                     Role::Aggregator => Duty::Aggregator,
@@ -206,7 +203,6 @@ impl Completeness {
         let listed = lists.min_by_key(Vec::len).unwrap_or_default();
         let exchanges = |node: &NodeState| {
             node.duty == Duty::History
-                && !node.is_opaque
                 && listed.contains(&node.peer)
                 && cluster.is_healthy_for(node.index, grace::HISTORY_EXCHANGE, now)
         };

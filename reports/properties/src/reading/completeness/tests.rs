@@ -35,13 +35,13 @@ fn a_new_standby_must_get_the_earlier_records() {
 }
 
 #[test]
-fn a_standby_of_another_release_need_not_get_the_earlier_records() {
+fn a_standby_of_the_previous_release_must_also_get_the_earlier_records() {
     let mut run = Run::new();
     run.rounds(20);
     run.start_as("aggregator-2", Start { is_opaque: true, ..Start::default() });
     run.rounds(12);
 
-    assert!(run.history_may_lack("aggregator-2", 3));
+    assert!(!run.history_may_lack("aggregator-2", 3));
     assert!(!run.history_may_lack("aggregator", 3));
 }
 
