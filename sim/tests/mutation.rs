@@ -76,6 +76,71 @@ fn an_unnoticed_omission_is_reported_everywhere_and_also_by_shards() {
     assert_eq!(steps_in(&here.read("merged")), steps);
 }
 
+/// The omission of `start` is noticed at once. Without the shorter period, the rounds take longer than `limit` allows.
+fn slow_without_a_setting(limit: &str) -> String {
+    format!(
+        r#"schema = 1
+title = "A client starts, and the period changes"
+prose = "No check needs the shorter period."
+limits = {{ {limit} }}
+[topology]
+servers = 1
+first_voters = 1
+aggregators = 1
+clients = 2
+down = "client-2"
+params = {{ num_slots = 4, slot_bytes = 64 }}
+server_env = {{ ZIPNET_ROUND_PERIOD = "30s" }}
+
+[[step]]
+id = "prepare"
+say = "Start the second client, and shorten the period."
+do = [
+  {{ start = {{ node = "client-2" }} }},
+  {{ set-env = {{ node = "server-1", env = {{ ZIPNET_ROUND_PERIOD = "3s" }} }} }},
+  {{ restart = {{ node = "server-1" }} }},
+]
+
+[[step]]
+id = "goes-on"
+say = "Both clients take part."
+until = [{{ registered = {{ clients = 2, within = "20s" }} }}, {{ rounds-finalized = {{ count = 8, within = "15m" }} }}]
+"#
+    )
+}
+
+#[test]
+fn a_mutant_that_reaches_a_limit_leaves_its_step_undecided() {
+    let here = Folder::temporary();
+    here.write("a.toml", slow_without_a_setting("time_limit = '2m'"));
+    let remedy = "Raise `time_limit` in `[limits]`.";
+    let assert_undecided = |command: &str| {
+        let said = here.exits(&format!("{command} --report report --junit junit"), 3);
+        assert_says(&said.out, "step prepare: undecided");
+        assert_says(&said.out, "without `do.set-env`: no verdict: `time_limit` is reached");
+        said.fits();
+        for text in [said.out, here.read("report"), here.read("junit")] {
+            assert_says(&text, remedy);
+        }
+    };
+    assert_undecided(&format!("{RUN} --results all"));
+    assert_undecided("merge all");
+
+    // Each shard has one of the two slow mutants.
+    here.exits(&format!("{RUN} --shard 1/2 --results one"), 3);
+    here.exits(&format!("{RUN} --shard 2/2 --results two"), 3);
+    assert_undecided("merge one two");
+
+    // Release 0.1.4 set such a mutant aside.
+    for file in ["one", "two"] {
+        let text = here.read(file).replace(r#""outcome":"undecided""#, r#""outcome":"invalid""#);
+        here.write(file, text.replace("` is reached: ", "` cannot be judged: "));
+    }
+    let merged = here.exits("merge one two", 3).out;
+    assert_says(&merged, "step prepare: undecided");
+    assert_says(&merged, remedy);
+}
+
 #[test]
 fn a_passing_mutant_names_its_mistake() {
     let here = Folder::temporary();

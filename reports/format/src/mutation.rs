@@ -38,7 +38,7 @@ pub enum Need {
     Unverified,
     /// It only asserts something, so there is nothing to omit.
     Assertion,
-    /// Some of its mutants were not run.
+    /// Some of its mutants were not run, or one that must be noticed has no verdict.
     Undecided,
 }
 
@@ -54,7 +54,7 @@ pub struct MutantResult {
     pub required: bool,
     /// Whether the scenario notices it.
     pub outcome: MutantOutcome,
-    /// The first line of the failure, the reason why it proves nothing, or a new warning of a run that passes.
+    /// The first line of the failure, the reason why it has no verdict, or a new warning of a run that passes.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
     /// The number of its runs. They stop at the first failure.
@@ -75,8 +75,11 @@ pub enum MutantOutcome {
     Noticed,
     /// Every run passes.
     Unnoticed,
-    /// The mutant is an invalid scenario or has no verdict, which proves nothing about the step.
+    /// The mistake cannot be made, which proves nothing about the step: the scenario would be invalid, or a selector
+    /// would find no node.
     Invalid,
+    /// A run is inconclusive, for example because it has reached a limit. It might have passed or failed.
+    Undecided,
 }
 
 impl Need {
@@ -109,7 +112,20 @@ impl fmt::Display for Need {
     }
 }
 
+impl MutatedStep {
+    /// Its mistakes that must be noticed, but have no verdict. Each of them makes it undecided.
+    pub fn without_verdict(&self) -> impl Iterator<Item = &MutantResult> {
+        self.mutants.iter().filter(|mutant| mutant.lacks_required_verdict())
+    }
+}
+
 impl MutantResult {
+    /// Whether it must be noticed, but has no verdict.
+    #[must_use]
+    pub fn lacks_required_verdict(&self) -> bool {
+        self.required && self.outcome == MutantOutcome::Undecided
+    }
+
     /// What happens with this mistake.
     #[must_use]
     pub fn consequence(&self) -> String {
@@ -119,6 +135,7 @@ impl MutantResult {
             MutantOutcome::Unnoticed if detail.is_empty() => "nothing notices".to_owned(),
             MutantOutcome::Unnoticed => format!("passes with a warning: {detail}"),
             MutantOutcome::Invalid => format!("proves nothing: {detail}"),
+            MutantOutcome::Undecided => format!("no verdict: {detail}"),
         }
     }
 }

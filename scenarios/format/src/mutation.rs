@@ -3,6 +3,7 @@
 //! [`mutants`] lists them in a fixed order, and the table `[mutant]` selects one by its position in that list.
 //!
 //! - `kind`: whether a step belongs to the operator, causes an incident, waits or only asserts.
+//! - `outline`: the loops of a procedure, and where its changes are.
 //! - `omitted_node`: leaves one node out of a step.
 //! - `exchange`: exchanges two steps.
 
@@ -15,8 +16,11 @@ use crate::verbs::Do;
 mod exchange;
 mod kind;
 mod omitted_node;
+mod outline;
 
 pub use kind::StepKind;
+use omitted_node::Running;
+use outline::Outline;
 
 /// One mistake in one step.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,20 +62,25 @@ impl Mistake {
 /// All mutants of a scenario, in the order of its steps.
 #[must_use]
 pub fn mutants(scenario: &Scenario) -> Vec<Mutant> {
+    let outline = Outline::of(scenario);
+    let mut running = Running::at_start(scenario);
     let mut mutants = Vec::new();
     for (index, step) in scenario.steps.iter().enumerate() {
         if scenario.executes(step) {
-            let mistakes = mistakes_in(scenario, index);
+            let mistakes = mistakes_in(step, index, &outline, &running);
             mutants.extend(mistakes.into_iter().map(|mistake| Mutant { step: index, mistake }));
+        }
+
+        let block = outline.block(index);
+        if block.end == index + 1 {
+            running.carry_out(&scenario.steps[block]);
         }
     }
     mutants
 }
 
-fn mistakes_in(scenario: &Scenario, index: usize) -> Vec<Mistake> {
-    let step = &scenario.steps[index];
-    let kind = StepKind::of(scenario, index);
-    let mut mistakes = match kind {
+fn mistakes_in(step: &Step, index: usize, outline: &Outline, running: &Running<'_>) -> Vec<Mistake> {
+    let mut mistakes = match outline.kind(index) {
         StepKind::Assertion => return Vec::new(),
         StepKind::Incident => return Vec::from_iter(changes(step).map(Mistake::OmitAction)),
         StepKind::Operation | StepKind::Wait => vec![Mistake::SkipStep],
@@ -80,10 +89,10 @@ fn mistakes_in(scenario: &Scenario, index: usize) -> Vec<Mistake> {
     // Omitting the only part of a step is the same as skipping it.
     if step.acts.len() + step.untils.len() + step.checks.len() > 1 {
         mistakes.extend(changes(step).map(Mistake::OmitAction));
-        mistakes.extend(waits(scenario, index));
+        mistakes.extend(waits(step, outline.precedes_a_change(index)));
     }
-    mistakes.extend(omitted_node::candidates(scenario, index).into_iter().map(Mistake::OmitNode));
-    mistakes.extend(exchange::partners(scenario, index).into_iter().map(Mistake::Exchange));
+    mistakes.extend(omitted_node::candidates(step, running).into_iter().map(Mistake::OmitNode));
+    mistakes.extend(exchange::partners(outline, index).into_iter().map(Mistake::Exchange));
     mistakes
 }
 
@@ -93,9 +102,7 @@ fn changes(step: &Step) -> impl Iterator<Item = usize> {
 }
 
 /// A wait that no change follows is an assertion, and a run cannot fail for the lack of one.
-fn waits(scenario: &Scenario, index: usize) -> Vec<Mistake> {
-    let step = &scenario.steps[index];
-    let is_followed = kind::precedes_a_change(scenario, index);
+fn waits(step: &Step, is_followed: bool) -> Vec<Mistake> {
     let last_change = changes(step).last();
 
     let mut mistakes = Vec::new();
@@ -128,7 +135,9 @@ impl Mutant {
             Mistake::OmitAction(index) | Mistake::OmitPause(index) => drop(step.acts.remove(*index)),
             Mistake::OmitUntil(index) => drop(step.untils.remove(*index)),
             Mistake::OmitNode(node) => omitted_node::omit(step, node),
-            Mistake::Exchange(later) => exchange::exchange(&mut mutated.steps, self.step, *later),
+            Mistake::Exchange(later) => {
+                exchange::exchange(&mut mutated.steps, &Outline::of(scenario), self.step, *later)
+            }
         }
 
         // Faults and checks may still refer to a skipped step, so it stays.

@@ -17,14 +17,10 @@ pub(super) fn mistakes(steps: &[MutatedStep]) -> Markup {
 }
 
 fn of_step(step: &MutatedStep) -> Markup {
-    let class = match step.need {
-        Need::Needed => "held",
-        Need::Unverified => "failed",
-        Need::Precaution | Need::Assertion | Need::Undecided => "",
-    };
+    let has_failed = step.need == Need::Unverified || step.without_verdict().next().is_some();
     html! {
-        details open[step.need == Need::Unverified] {
-            summary { code { (step.id) } " " span class=(class) { (step.need) } }
+        details open[has_failed] {
+            summary { code { (step.id) } " " span.held[step.need == Need::Needed].failed[has_failed] { (step.need) } }
             @if let Some(reason) = &step.precaution { p { "Declared a precaution: " (reason) } }
             @if let Some(advice) = &step.advice { p class="warning" { (advice) } }
             ul {

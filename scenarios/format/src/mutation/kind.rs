@@ -1,5 +1,6 @@
 //! The part that a step plays in a procedure, which decides what mistakes it allows.
 
+use super::outline::Outline;
 use crate::Scenario;
 use crate::scenario::Step;
 use crate::verbs::Do;
@@ -18,10 +19,13 @@ pub enum StepKind {
 }
 
 impl StepKind {
-    /// The kind of the step with this index.
+    /// The kind of each step of a scenario.
     #[must_use]
-    pub fn of(scenario: &Scenario, index: usize) -> Self {
-        let step = &scenario.steps[index];
+    pub fn of_steps(scenario: &Scenario) -> Vec<Self> {
+        Outline::of(scenario).into_kinds()
+    }
+
+    pub(super) fn of(step: &Step, is_between_changes: bool) -> Self {
         let has = |test: fn(&Do) -> bool| step.acts.iter().any(|action| test(&action.verb));
         let publishes = has(|action| matches!(action, Do::Publish { .. }));
         let waits = !step.acts.is_empty() || !step.untils.is_empty();
@@ -30,11 +34,7 @@ impl StepKind {
             Self::Incident
         } else if has(is_change) {
             Self::Operation
-        } else if waits
-            && !publishes
-            && follows_a_change(scenario, index)
-            && precedes_a_change(scenario, index)
-        {
+        } else if waits && !publishes && is_between_changes {
             Self::Wait
         } else {
             Self::Assertion
@@ -45,25 +45,6 @@ impl StepKind {
 /// Whether an action changes the deployment.
 pub(super) const fn is_change(action: &Do) -> bool {
     !matches!(action, Do::Wait { .. } | Do::Publish { .. })
-}
-
-/// Whether a change can follow the step with this index, in a later step or in the next iteration of its loop.
-pub(super) fn precedes_a_change(scenario: &Scenario, index: usize) -> bool {
-    let step = &scenario.steps[index];
-    let is_looped = step.for_each.is_some() || step.with.is_some();
-    let first = if is_looped { super::exchange::block_of(&scenario.steps, index).start } else { index + 1 };
-    has_change(scenario, &scenario.steps[first..])
-}
-
-/// A wait before the first change only lets the simulated instance start, which a real one has long done.
-fn follows_a_change(scenario: &Scenario, index: usize) -> bool {
-    let block = super::exchange::block_of(&scenario.steps, index);
-    has_change(scenario, &scenario.steps[..block.end])
-}
-
-fn has_change(scenario: &Scenario, steps: &[Step]) -> bool {
-    let mut executed = steps.iter().filter(|step| scenario.executes(step));
-    executed.any(|step| step.acts.iter().any(|action| is_change(&action.verb)))
 }
 
 const fn is_incident(action: &Do) -> bool {

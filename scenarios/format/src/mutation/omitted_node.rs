@@ -2,16 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::exchange::block_of;
 use crate::Scenario;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::scenario::{ForEach, Step};
 use crate::verbs::Do;
 
-/// For each role and instance, the last node that the step at `index` acts on together with others.
-pub(super) fn candidates(scenario: &Scenario, index: usize) -> Vec<NodeRef> {
-    let step = &scenario.steps[index];
-    let mut running = Running::before(scenario, index);
+/// For each role and instance, the last node that a step acts on together with others. `before` is from before
+/// its loop, which has changed only one of its nodes.
+pub(super) fn candidates(step: &Step, before: &Running<'_>) -> Vec<NodeRef> {
+    let mut running = before.clone();
 
     let mut selections = Vec::from_iter(step.for_each.as_ref().map(|for_each| running.in_loop(for_each)));
     for action in &step.acts {
@@ -46,13 +45,14 @@ pub(super) fn omit(step: &mut Step, node: &NodeRef) {
 }
 
 /// The nodes that run, as far as the steps say. Faults and drawn selectors are ignored.
-struct Running<'a> {
+#[derive(Clone)]
+pub(super) struct Running<'a> {
     scenario: &'a Scenario,
     nodes: BTreeSet<NodeRef>,
 }
 
 impl<'a> Running<'a> {
-    fn before(scenario: &'a Scenario, index: usize) -> Self {
+    pub(super) fn at_start(scenario: &'a Scenario) -> Self {
         let mut running = Self { scenario, nodes: BTreeSet::new() };
         for deployment in &scenario.deployments {
             let instance = (!deployment.name.is_empty()).then(|| deployment.name.clone());
@@ -63,18 +63,20 @@ impl<'a> Running<'a> {
                 running.nodes.extend(started.map(node));
             }
         }
+        running
+    }
 
-        // The loop of the step itself has changed only one of its nodes.
+    /// Carries out a whole loop, or a step that belongs to none.
+    pub(super) fn carry_out(&mut self, block: &[Step]) {
         let mut each = Vec::new();
-        for step in &scenario.steps[..block_of(&scenario.steps, index).start] {
+        for step in block {
             if let Some(for_each) = &step.for_each {
-                each = running.in_loop(for_each);
+                each = self.in_loop(for_each);
             }
-            if scenario.executes(step) {
-                step.acts.iter().for_each(|action| running.apply(&action.verb, &each));
+            if self.scenario.executes(step) {
+                step.acts.iter().for_each(|action| self.apply(&action.verb, &each));
             }
         }
-        running
     }
 
     fn in_loop(&self, for_each: &ForEach) -> Vec<NodeRef> {
@@ -120,7 +122,11 @@ impl<'a> Running<'a> {
         let targets = self.targets_of(action, each);
         match action {
             Do::Start { .. } | Do::Restart { .. } => self.nodes.extend(targets),
-            Do::Stop { .. } | Do::Crash { .. } => self.nodes.retain(|node| !targets.contains(node)),
+            Do::Stop { .. } | Do::Crash { .. } => {
+                for node in &targets {
+                    self.nodes.remove(node);
+                }
+            }
             _ => {}
         }
     }

@@ -1,6 +1,8 @@
 //! Evaluates a scenario over all its runs: items without effect, `sometimes` expectations, faults, thresholds,
 //! baselines and planted defects.
 
+use std::collections::BTreeSet;
+
 use zipnet_reports::baseline::{Landed, RUNS_MIN, timed};
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::mutation::{MutatedStep, Need};
@@ -188,19 +190,25 @@ fn ineffective(item: &Item, runs: usize) -> Finding {
     Finding { line: item.line, ..finding(Verdict::Inconclusive, &item.id, &sentence, detail) }
 }
 
-/// The finding for the steps that are neither shown to be needed nor declared precautions. A shard leaves the
-/// undecided ones to `merge`.
+/// The finding for the steps that are neither shown to be needed nor declared precautions. A shard leaves those with
+/// untried mistakes to `merge`.
 fn unverified(steps: &[MutatedStep], is_shard: bool) -> Option<Finding> {
-    let is_open = |need| need == Need::Unverified || need == Need::Undecided && !is_shard;
-    let open = Vec::from_iter(steps.iter().filter(|step| is_open(step.need)));
+    let lacks_verdict = |step: &MutatedStep| step.without_verdict().next().is_some();
+    let is_open = |step: &&MutatedStep| match step.need {
+        Need::Unverified => true,
+        Need::Undecided => !is_shard || lacks_verdict(step),
+        Need::Needed | Need::Precaution | Need::Assertion => false,
+    };
+    let open = Vec::from_iter(steps.iter().filter(is_open));
     let line = open.first()?.line;
 
     let ids = Vec::from_iter(open.iter().map(|step| format!("`{}`", step.id))).join(", ");
+    let mut sentences = vec![format!("That does not hold for {ids}.")];
+    let remedies = open.iter().filter(|step| lacks_verdict(step)).filter_map(|step| step.advice.clone());
+    sentences.extend(BTreeSet::from_iter(remedies));
+
     let sentence = "Every step must be shown to be needed, or have a `precaution`.";
-    Some(Finding {
-        line,
-        ..finding(Verdict::Inconclusive, STEPS_ARE_NEEDED, sentence, format!("That does not hold for {ids}."))
-    })
+    Some(Finding { line, ..finding(Verdict::Inconclusive, STEPS_ARE_NEEDED, sentence, sentences.join(" ")) })
 }
 
 /// The first threshold that this run violates, whatever other runs measure.

@@ -66,13 +66,21 @@ impl Mutation {
         })
     }
 
-    /// Takes the results that a shard has reported. One that was noticed in any sweep stays noticed.
+    /// Takes the results that a shard has reported. One that was noticed in any sweep stays noticed. Otherwise, one
+    /// that had no verdict in any sweep stays without.
     pub(crate) fn recall(&mut self, steps: &[MutatedStep]) {
-        for result in steps.iter().flat_map(|step| &step.mutants) {
-            let index = usize::try_from(result.number.saturating_sub(1)).unwrap_or(usize::MAX);
-            let is_noticed = self.results.get(&index).is_some_and(|it| it.outcome == MutantOutcome::Noticed);
-            if index < self.mutants.len() && !is_noticed {
-                self.results.insert(index, result.clone());
+        let rank = |outcome| match outcome {
+            MutantOutcome::Noticed => 3,
+            MutantOutcome::Undecided => 2,
+            MutantOutcome::Unnoticed => 1,
+            MutantOutcome::Invalid => 0,
+        };
+        for stored in steps.iter().flat_map(|step| &step.mutants) {
+            let index = usize::try_from(stored.number.saturating_sub(1)).unwrap_or(usize::MAX);
+            let outcome = outcome::of_stored(stored);
+            let outranks = self.results.get(&index).is_none_or(|known| rank(outcome) > rank(known.outcome));
+            if index < self.mutants.len() && outranks {
+                self.results.insert(index, MutantResult { outcome, ..stored.clone() });
             }
         }
     }

@@ -1,11 +1,17 @@
 //! Decides whether the runs of a mutant notice its mistake.
 
-use zipnet_reports::mutation::MutantOutcome;
+use zipnet_reports::mutation::{MutantOutcome, MutantResult};
 use zipnet_reports::{Items, RunResult, Verdict};
 use zipnet_scenarios_format::{Diagnostic, Scenario};
 use zipnet_sim_engine::NO_MATCH;
 
 use crate::sweep::judge::exceeded_in;
+
+/// The keys of `[limits]` that make a run inconclusive. Its failure has the key as its property.
+const LIMITS: [&str; 2] = ["time_limit", "max_events"];
+
+/// What stands between the property and the reason, if a run has neither passed nor failed.
+const NOT_JUDGED: &str = "` cannot be judged: ";
 
 /// An outcome with its reason.
 pub(super) struct Judged {
@@ -29,12 +35,34 @@ pub(super) fn of_failure(run: &RunResult, scenario: &Scenario) -> Option<Judged>
 
     let words = failure.detail.lines().next().unwrap_or(&failure.sentence);
     let property = &failure.property;
+    let reason = words.trim_start_matches("not judged: ");
     // A selector without a node is a fault of the file, and no harm to the deployment.
-    if run.verdict == Verdict::Inconclusive || words.starts_with(NO_MATCH) {
-        let detail = format!("`{property}` cannot be judged: {}", words.trim_start_matches("not judged: "));
-        return Some(Judged { outcome: MutantOutcome::Invalid, detail });
+    let (outcome, detail) = if words.starts_with(NO_MATCH) {
+        (MutantOutcome::Invalid, format!("`{property}{NOT_JUDGED}{reason}"))
+    } else if run.verdict != Verdict::Inconclusive {
+        (MutantOutcome::Noticed, format!("`{property}` fails: {words}"))
+    } else if LIMITS.contains(&property.as_str()) {
+        (MutantOutcome::Undecided, format!("`{property}` is reached: {reason}"))
+    } else {
+        (MutantOutcome::Undecided, format!("`{property}{NOT_JUDGED}{reason}"))
+    };
+    Some(Judged { outcome, detail })
+}
+
+/// The outcome of a stored result. Releases up to 0.1.4 called a mutant invalid if its run was inconclusive.
+pub(super) fn of_stored(result: &MutantResult) -> MutantOutcome {
+    let reason = result.detail.split_once(NOT_JUDGED).map(|(_, reason)| reason);
+    let was_inconclusive = reason.is_some_and(|reason| !reason.starts_with(NO_MATCH));
+    if result.outcome == MutantOutcome::Invalid && was_inconclusive {
+        MutantOutcome::Undecided
+    } else {
+        result.outcome
     }
-    Some(Judged { outcome: MutantOutcome::Noticed, detail: format!("`{property}` fails: {words}") })
+}
+
+/// The key of `[limits]` that has ended the run of a mutant without a verdict.
+pub(super) fn limit_of(result: &MutantResult) -> Option<&'static str> {
+    LIMITS.into_iter().find(|limit| result.detail.starts_with(&format!("`{limit}`")))
 }
 
 /// What runs show that have all passed, compared with the runs without the mistake.
@@ -58,4 +86,28 @@ pub(super) fn of_passes(runs: &[RunResult], originals: &[&RunResult]) -> Judged 
 
 fn items_of<'a>(runs: impl IntoIterator<Item = &'a RunResult>) -> Items {
     runs.into_iter().flat_map(|run| run.items.all()).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sweep::tests::failed;
+
+    #[test]
+    fn only_a_selector_without_a_node_sets_a_run_aside() {
+        let text = "schema = 1\ntitle = 't'\nprose = 'p'\n[topology]\nservers = 3\naggregators = 1\nclients = 2\n\
+                    [[step]]\nid = 'a'\nsay = 's'\nuntil.leader = {}";
+        let scenario = zipnet_scenarios_format::read("", text).unwrap();
+        for (verdict, property, detail, expected) in [
+            (Verdict::Inconclusive, "time_limit", "more than 10m passed", MutantOutcome::Undecided),
+            (Verdict::Inconclusive, "max_events", "more than 9 events happened", MutantOutcome::Undecided),
+            (Verdict::Inconclusive, "a", "not judged: it was already true", MutantOutcome::Undecided),
+            (Verdict::NotConverged, "a", "no node matches server:leader", MutantOutcome::Invalid),
+            (Verdict::NotConverged, "a", "timed out", MutantOutcome::Noticed),
+        ] {
+            let mut run = RunResult { verdict, ..failed(0, property) };
+            run.failure.as_mut().unwrap().detail = detail.to_owned();
+            assert_eq!(of_failure(&run, &scenario).unwrap().outcome, expected, "{detail}");
+        }
+    }
 }

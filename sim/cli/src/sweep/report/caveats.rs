@@ -181,7 +181,7 @@ fn add_mutation(list: &mut List, steps: &[MutatedStep]) {
     list.add_each("precaution", summary, having(Need::Precaution));
     list.add_each(
         "undecided-step",
-        "Steps with mistakes that this sweep did not try",
+        "Steps with mistakes that this sweep did not try, or that have no verdict",
         having(Need::Undecided),
     );
     if steps.iter().all(|step| step.need == Need::Assertion) {

@@ -39,16 +39,19 @@ fn in_short(step: &MutatedStep) -> Vec<String> {
     let mut lines = Vec::new();
     for mutant in &deciding {
         lines.push(consequence(mutant));
-        if step.need == Need::Unverified {
+        if step.need == Need::Unverified || mutant.lacks_required_verdict() {
             lines.extend(command(mutant));
         }
     }
 
-    let others = step.mutants.iter().filter(|mutant| !deciding.contains(mutant));
-    let (passing, invalid): (Vec<_>, Vec<_>) =
-        others.filter(|mutant| !is_noticed(mutant)).partition(|it| it.outcome == MutantOutcome::Unnoticed);
-    for (heading, mutants) in [("unnoticed, but optional", passing), ("proves nothing", invalid)] {
-        let mistakes = Vec::from_iter(mutants.iter().map(|mutant| mutant.mistake.as_str()));
+    let others = Vec::from_iter(step.mutants.iter().filter(|mutant| !deciding.contains(mutant)));
+    for (heading, outcome) in [
+        ("unnoticed, but optional", MutantOutcome::Unnoticed),
+        ("no verdict, but optional", MutantOutcome::Undecided),
+        ("proves nothing", MutantOutcome::Invalid),
+    ] {
+        let mutants = others.iter().filter(|mutant| mutant.outcome == outcome);
+        let mistakes = Vec::from_iter(mutants.map(|mutant| mutant.mistake.as_str()));
         if !mistakes.is_empty() {
             lines.push(item(&format!("{heading}: {}", mistakes.join("; "))));
         }
@@ -77,11 +80,15 @@ pub(super) fn summarize(steps: &[MutatedStep]) -> Vec<String> {
     let having = |outcome| mutants.iter().filter(|mutant| mutant.outcome == outcome).count();
     let runs = mutants.iter().map(|mutant| mutant.runs).sum();
     let cpu_time = mutants.iter().map(|mutant| mutant.cpu_s).sum::<Seconds>();
+    let undecided = match having(MutantOutcome::Undecided) {
+        0 => String::new(),
+        count => format!(", {count} without a verdict"),
+    };
 
     vec![
         Need::summarize(&Vec::from_iter(steps.iter().map(|step| step.need))),
         format!(
-            "{}: {} noticed, {} unnoticed, {} proving nothing",
+            "{}: {} noticed, {} unnoticed, {} proving nothing{undecided}",
             counted_len(mutants.len(), "mistake"),
             having(MutantOutcome::Noticed),
             having(MutantOutcome::Unnoticed),
