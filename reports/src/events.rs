@@ -3,7 +3,9 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use crate::effect::{self, Effect, Milestone};
+use zipnet_facts::Level;
+
+use crate::effect::{self, Effect, Milestone, Unlogged};
 use crate::words::{printable, shortened, with_names};
 use crate::{Failure, Seconds};
 
@@ -141,6 +143,19 @@ impl<'a> Event<'a> {
     pub fn is_notable(&self) -> bool {
         matches!(self.kind, "effect" | "note" | "disk-crash")
             || (self.kind == "fault" && self.is_at_machine())
+    }
+
+    /// The level at which a node logs this event. `None` if it is no log line, or one that this build cannot read.
+    #[must_use]
+    pub fn level(&self) -> Option<Level> {
+        if self.kind != "effect" {
+            return None;
+        }
+        Some(match Effect::read(self.detail)? {
+            Effect::Logged(fact) => fact.level(),
+            Effect::Unlogged(Unlogged::Panicked { .. }) => Level::Error,
+            Effect::Unlogged(Unlogged::Voted { .. } | Unlogged::Metrics { .. }) => Level::Trace,
+        })
     }
 
     /// Whether the event is an input to the machine, rather than a result of its own actions.

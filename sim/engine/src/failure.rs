@@ -1,7 +1,7 @@
 //! Why a run ends early, and the text that explains it.
 //!
 //! [`Failures`] builds the [`Finding`] of a step, an exit or a property. Its detail can have the leftovers so far, the
-//! `timeline` of actions, and the `causes` that nodes give for a stall.
+//! `timeline` of actions, and the `causes` that nodes give for a stall. `repeats` folds the log lines in it.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,7 @@ use zipnet_scenarios_format::scenario::Expectation;
 #[cfg(test)]
 pub(crate) use self::causes::STALL_NOTES;
 pub(crate) use self::causes::{StallCauses, lasting_cause_candidates, main_cause};
+pub use self::repeats::fold_repeats;
 pub(crate) use self::timeline::{Past, Timeline};
 use crate::cluster::Cluster;
 use crate::leftovers::{self, Note, Survey};
@@ -20,6 +21,7 @@ use crate::site::{Breach, Ended, Refusal, Site, Stop};
 use crate::state::{Machines, Progress};
 
 mod causes;
+mod repeats;
 mod timeline;
 
 /// A result whose error ends the run.
@@ -185,8 +187,8 @@ impl<'r, S: Site> Failures<'r, S> {
         let mut detail = format!("{name} ended with {}{}", exit.how, self.context());
         // A site with further diagnostics already shows these lines with every failure.
         if self.cluster.site().more().is_none() {
-            let lines = Vec::from_iter(self.cluster.node(node).log().newest_lines());
-            detail.push_str(&format!("\nits last lines:\n  {}", lines.join("\n  ")));
+            let lines = self.last_lines(node, &detail);
+            detail.push_str(&format!("\nits last lines:{lines}"));
         }
 
         let sentence = "A process exits only if a step stops it or expects its exit code.";
@@ -242,8 +244,8 @@ impl<'r, S: Site> Failures<'r, S> {
         if let Some(diagnostics) = site.more() {
             let failed = cast.all().find(|(_, member)| Some(&member.name) == finding.node.as_ref());
             if let Some((node, member)) = failed {
-                detail.push_str(&format!("\nthe last lines of {}:", member.name));
-                detail.extend(self.cluster.node(node).log().newest_lines().map(|line| format!("\n  {line}")));
+                let lines = self.last_lines(node, &detail);
+                detail.push_str(&format!("\nthe last lines of {}:{lines}", member.name));
             }
             detail.push_str(&format!("\n{diagnostics}"));
         }
@@ -263,6 +265,16 @@ impl<'r, S: Site> Failures<'r, S> {
             class: finding.class,
             events: events.collect(),
         }
+    }
+
+    /// The newest log lines of a node, without what they repeat of each other or of `said`. Each has a line end before it.
+    fn last_lines(&self, node: NodeId, said: &str) -> String {
+        let timed = |line: String| {
+            let (time, text) = line.split_once(' ').unwrap_or((&line, ""));
+            (time.to_owned(), text.to_owned())
+        };
+        let lines = fold_repeats(said, self.cluster.node(node).log().newest_lines().map(timed));
+        lines.into_iter().map(|(time, text)| format!("\n  {time} {text}")).collect()
     }
 
     fn of_step(&self, verdict: Verdict, node: Option<NodeId>, detail: String) -> Finding {

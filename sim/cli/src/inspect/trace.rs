@@ -17,16 +17,14 @@ use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 use crate::ui::terminal;
 
 mod compare;
+mod excerpt;
 mod other_build;
 mod replay;
 
 pub(crate) use replay::{ReplayFlags, replay};
 
-/// Events that `show` prints from before a failure.
+/// How many events of each causal chain `diff` prints.
 const BEFORE: usize = 20;
-
-/// Events that `show` prints of the node that a failure is about.
-const AT_NODE: usize = 5;
 
 /// A trace to look into.
 #[derive(Debug, Args)]
@@ -71,14 +69,7 @@ pub(crate) fn show(flags: &ShowFlags) -> Result<Exit, Exit> {
         introduce(&trace);
         trace.result.iter().for_each(conclude);
         trace.result.iter().for_each(say_unchecked);
-        let events = Events::read(&trace.events);
-        let failure = trace.result.as_ref().and_then(|result| result.failure.as_ref());
-        let end = failure.map_or(u64::MAX, |failure| failure.event);
-        trace.result.iter().for_each(|result| lead_up(&events, result));
-        to_stdout("\nthe last log lines and actions:");
-        let notable = events.last(usize::MAX, end).iter().rev().filter(|event| event.is_notable());
-        let notable: Vec<_> = notable.take(BEFORE).collect();
-        notable.into_iter().rev().for_each(|event| say_event(&events.words(event)));
+        excerpt::print(&Events::read(&trace.events), trace.result.as_ref());
     }
     Ok(exit(&trace))
 }
@@ -178,20 +169,6 @@ fn diff_results(first: &Trace, second: &Trace, from: u64) -> Exit {
     Exit::Diverged
 }
 
-/// Prints the causal chain of a failure. If it was noticed later, prints the last events of the node that it is about.
-fn lead_up(events: &Events<'_>, result: &RunResult) {
-    let Some(failure) = &result.failure else { return };
-    let Some(focus) = events.focus(result.verdict, failure) else { return };
-    if events.noticed(failure) == Some(focus.place) {
-        return causal_chain(events, failure);
-    }
-    let event = &events.all()[focus.place];
-    to_stdout(&format!("\n{}", terminal::wrap(&format!("event {}: ", event.number), &focus.reason)));
-    let places =
-        events.last_at_node_of(focus.place, AT_NODE).into_iter().filter(|place| *place < focus.place);
-    places.chain([focus.place]).for_each(|place| say_event(&events.words(&events.all()[place])));
-}
-
 /// Prints the messages and timers that led to a violation. The last event before a timeout has nothing to do with it.
 pub(crate) fn causal_chain(events: &Events<'_>, failure: &Failure) {
     if events.noticed(failure).is_some() {
@@ -205,16 +182,24 @@ fn led_to(title: &str, events: &Events<'_>, event: u64, most: usize) {
     if led_to.len() > 1 {
         to_stdout(&format!("\n{title}"));
         let left_out = led_to.len().saturating_sub(most);
-        led_to.into_iter().skip(left_out).for_each(|event| say_event(&events.words(event)));
+        led_to.into_iter().skip(left_out).for_each(|event| say_wrapped(&events.words(event)));
     }
 }
 
 /// A terminal would break a long line within a word. Scripts get one line for each event.
 pub(crate) fn say_event(words: &str) {
-    match words.split_once(" s  ").filter(|_| console::user_attended()) {
-        Some((time, rest)) => to_stdout(&terminal::wrap_item(&format!("{time} s  "), rest)),
-        None => to_stdout(words),
-    }
+    if console::user_attended() { say_wrapped(words) } else { to_stdout(words) }
+}
+
+fn say_wrapped(words: &str) {
+    let (lead, text) = split_after_time(words);
+    to_stdout(&terminal::wrap_item(lead, text));
+}
+
+/// The number and time of an event in words, and the rest.
+fn split_after_time(words: &str) -> (&str, &str) {
+    const UNIT: &str = " s  ";
+    words.split_at(words.find(UNIT).map_or(0, |index| index + UNIT.len()))
 }
 
 /// Describes where two runs diverge when only checkpoints are available.

@@ -214,7 +214,7 @@ impl<'r> Lists<'r> {
         let how = if absent.iter().any(is_running) { "not in the roster" } else { "not running" };
         let flaw =
             (!absent.is_empty() && !roster.is_empty()).then(|| format!("{how}: {}", self.ranges(&absent)));
-        Some(Input::new("pins", Peers::All, None, self.ranges(&pins)).with_flaw(None, flaw))
+        Some(Input::new("pinned servers", Peers::All, None, self.ranges(&pins)).with_flaw(None, flaw))
     }
 
     fn lacks(&self, listed: &PeerSet, mut needed: Vec<NodeId>) -> Option<String> {

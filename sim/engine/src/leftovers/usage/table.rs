@@ -30,13 +30,16 @@ impl Table {
             return String::new();
         }
         let (rows, left_out) = self.0.split_at(self.0.len().min(ROWS_MAX));
+        let titles =
+            Row { is_marked: false, what: "setting", value: "value".to_owned(), nodes: "used by".to_owned() };
+        let rows = Vec::from_iter([&titles].into_iter().chain(rows));
         let widest = |of: fn(&Row) -> &str| rows.iter().map(|row| of(row).chars().count()).max().unwrap_or(0);
         let first = widest(|row| row.what);
         // The mark and the two gaps take two columns each.
         let room = WIDTH - 6 - first;
         let second = widest(|row| &row.value).min(room - widest(|row| &row.nodes).min(NODES_MIN));
         let mut text = "\nwhat the running nodes use (* marks a difference):".to_owned();
-        for row in rows {
+        for row in &rows {
             let (values, nodes) = (wrapped(&row.value, second), wrapped(&row.nodes, room - second));
             for line in 0..values.len().max(nodes.len()) {
                 let what = if line == 0 { row.what } else { "" };
@@ -76,6 +79,7 @@ mod tests {
         ];
         let expected = "
 what the running nodes use (* marks a difference):
+  setting            value                          used by
 * client allow-list  client-1..3 (lacks client-4,   aggregator-2
                      client-6)
   client allow-list  xxxxxxxxxxxxxxxxxxxxxxxxxxxxx  server-1..3,
