@@ -44,7 +44,7 @@ fn sweep(name: &str, text: &str, flags: &[&str], code: i32) -> (String, Value) {
 fn what_checked_nothing_is_named() {
     let expect = "[[expect]]\nid = 'fair'\nsay = 'Blame is fair.'\nalways.blame = {}";
     let text = format!("judged_by = ['agreement', 'blame', 'no-mixed-groups']{ONE_STEP}{expect}");
-    let (out, annotations) = sweep("nothing", &text, &["--strike"], 3);
+    let (out, annotations) = sweep("nothing", &text, &["--strike", "--verbose"], 3);
     has_all(
         &out,
         &["inconclusive: fair: `always.blame`", "inconclusive: flags: `--strike`", "no `always` turns"],
@@ -74,7 +74,9 @@ fn summary_report_and_statement_list_what_is_waived_also_after_a_merge() {
     here.write("waiving.toml", waiving);
 
     let outputs = |command: &str| {
-        let out = here.exits(&format!("{command} --report report.html --statement statement.json"), 0).out;
+        let out = here
+            .exits(&format!("{command} --verbose --report report.html --statement statement.json"), 0)
+            .out;
         let (_, list) = out.split_once("What a pass does not cover:").unwrap();
         let (list, _) = list.split_once("\n\n").unwrap();
         let mut statement: Value = serde_json::from_str(&here.read("statement.json")).unwrap();

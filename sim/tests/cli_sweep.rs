@@ -13,6 +13,7 @@ use crate::folder::{CHAIN, COLD_START, Folder, HEALTHY};
 use crate::support::{Said, has, has_all, is_full_search, root, shipped_text, without_progress};
 
 mod action;
+mod brevity;
 mod identity;
 mod kubernetes;
 mod memory;
@@ -82,7 +83,7 @@ fn an_event_budget_ends_at_the_same_seed_with_any_number_of_jobs_and_says_so() {
     let (budget, events) = (runs[0].events + 1, runs[0].events + runs[1].events);
     for jobs in [1, 4] {
         let flags = format!("--event-budget {budget} --check-determinism 0 --jobs {jobs} --junit junit.xml");
-        let said = here.exits(&format!("run a.toml --seeds 9 {flags}"), 0).out;
+        let said = here.exits(&format!("run a.toml --seeds 9 --verbose {flags}"), 0).out;
         has_all(&said, &["seeds 0..1,", &format!(" {events} events in all\n"), "left out: 7 runs"]);
         has(&here.read("junit.xml"), "the event budget left out 7 runs");
     }
@@ -93,7 +94,10 @@ fn a_sweep_for_people_ends_with_its_tally() {
     let Said { out: text, err, .. } = healthy("tally").exits("run a.toml --seeds 2 --check-determinism 1", 0);
     let line = text.lines().nth(1).unwrap();
     assert!(line.starts_with("   PASS [") && line.ends_with("] a  2 passed"), "{text}");
-    has(&text, "2 runs repeated to check determinism");
+    has(
+        &healthy("tally").exits("run a.toml --seeds 2 --check-determinism 1 -v", 0).out,
+        "2 runs repeated to check determinism",
+    );
     assert_eq!(text.lines().last(), Some("2 passed, 0 failed"));
     assert!(!text.contains('\x1b'), "no colour off a terminal");
     assert_eq!(without_progress(&err), "", "no progress bar off a terminal");

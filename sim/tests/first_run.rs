@@ -151,18 +151,15 @@ fn a_green_sweep_has_a_line_for_each_scenario_and_counters_on_request() {
         r"^Running 1 scenario, 2 runs at a time
    PASS \[.{6}\] faults/invented-committee  5 passed
 
-What a pass does not cover:
+(What a pass does not cover:
 (  .+
-)+
+)+)?--verbose, --report and --statement list all that a pass does not cover.
+
 Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
-( {17}.* repeated to check .*
-)* {17}\d+ events in all
+ {17}\d+ events in all
  {17}\S+ simulated, \S+ of CPU time
  {17}smallest anonymity set: \d+ clients?
- {17}\(the clients of one round, among which an author hides; a
- {17}message that has waited can hide among fewer\)
- {17}seeds 0..4, \d+ rounds, up to \d+ nodes, default mode, build\s+[0-9a-f]{16}
  {17}every expectation held
 5 passed, 0 failed
 $",
@@ -174,6 +171,9 @@ $",
     );
     has(&verbose.out, "rounds finalized ");
     has(&verbose.out, "per idle second");
+    has(&verbose.out, "had nothing to check");
+    has(&verbose.out, "a message that has waited can hide among fewer");
+    matches(&verbose.out, r"seeds 0..4, \d+ rounds, up to \d+ nodes, --baseline, build\s+[0-9a-f]{16}");
     has(&verbose.out, "\x1b[32m\x1b[1m   PASS\x1b[0m");
     verbose.fits();
 

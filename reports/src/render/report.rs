@@ -17,6 +17,7 @@ use crate::{Caveat, Failure, RunResult, Seconds, StepOutcome, Verdict};
 mod causes;
 mod detail;
 mod diagram;
+mod disruptions;
 mod failures;
 mod mutation;
 mod navigation;
@@ -28,7 +29,9 @@ mod trace;
 mod viewer;
 
 use causes::Causes;
+pub use causes::{in_short, leftovers};
 use diagram::End;
+pub use disruptions::Disruptions;
 pub use not_covered::{CaveatGroup, NAMED_MAX, NOT_COVERED, Occurrence};
 use overview::Checked;
 use spread::Spreads;
@@ -101,6 +104,7 @@ struct Runs {
     count: u64,
     failed: BTreeSet<u64>,
     causes: Causes,
+    disruptions: Disruptions,
 }
 
 /// A step over all runs. Times are in milliseconds since the beginning of the run.
@@ -111,6 +115,8 @@ struct Stage {
     started: Vec<u64>,
     ended: Vec<u64>,
     failed: u64,
+    /// The longest gap between two rounds after its actions.
+    pause: Option<Seconds>,
 }
 
 impl Report {
@@ -132,7 +138,7 @@ impl Report {
 
     /// Adds the result of one run.
     pub fn add_run(&mut self, run: &RunResult) {
-        let Runs { stages, spreads, sometimes, count, failed, causes } = self
+        let Runs { stages, spreads, sometimes, count, failed, causes, disruptions } = self
             .runs
             .entry((run.scenario.clone(), run.strike.is_some()))
             .or_default()
@@ -146,6 +152,7 @@ impl Report {
                     started: Vec::new(),
                     ended: Vec::new(),
                     failed: 0,
+                    pause: None,
                 });
                 stages.len() - 1
             });
@@ -153,9 +160,11 @@ impl Report {
             stage.started.push(step.started_s.millis());
             stage.ended.extend(step.ended_s.map(Seconds::millis));
             stage.failed += u64::from(step.outcome == StepOutcome::Failed);
+            stage.pause = stage.pause.max(step.pause_s);
         }
         spreads.add(run);
         causes.add(run);
+        disruptions.add(run);
         *count += 1;
         failed.extend((run.verdict != Verdict::Held).then_some(run.seed));
         for (name, cases) in &run.checked {
@@ -254,6 +263,7 @@ impl Report {
                     (counted(sum(|sweep| sweep.runs), "run")) ", "
                     (time(simulated)) @if is_live { " on real processes." } @else { " simulated." }
                 }
+                (disruptions::paragraphs(&self.disruptions(|name| name)))
                 @for sweep in self.sweeps.iter().filter(|sweep| !sweep.scope.seeds.is_empty()) {
                     p class="note" { "The verdict covers " (sweep.scope) "." }
                 }
@@ -348,7 +358,10 @@ impl Report {
                 }
                 @if let Some(hunt) = &scenario.hunt { p { "Planted defect: " (hunt.said) "." } }
                 @if scenario.coverage.seen > 0 { p { (capitalized(&scenario.coverage.to_string())) "." } }
-                @if let Some(runs) = runs { (procedure(&runs.stages)) }
+                @if let Some(runs) = runs {
+                    (disruptions::paragraphs(&runs.disruptions.lines(None)))
+                    (procedure(&runs.stages))
+                }
                 (mutation::mistakes(&scenario.mutation))
                 (expectations(scenario, runs))
                 @if let Some(runs) = runs { (runs.spreads.show(scenario)) }
@@ -467,16 +480,21 @@ fn not_modeled() -> Markup {
 fn procedure(stages: &[Stage]) -> Markup {
     let end =
         stages.iter().flat_map(|stage| stage.ended.iter().chain(&stage.started)).max().copied().unwrap_or(0);
+    let has_pauses = stages.iter().any(|stage| stage.pause.is_some());
     html! {
         @if end > 0 {
             h3 { "Procedure" }
             table class="steps" {
+                thead {
+                    tr { th { "step" } @if has_pauses { th class="number" { "pause" } } th class="number" { "begins" } th {} }
+                }
                 tbody {
                     @for stage in stages {
                         @let (from, to) = (median(&stage.started), median(&stage.ended).unwrap_or(end));
                         @let (first, last) = (stage.started.iter().min(), stage.ended.iter().max().unwrap_or(&end));
                         tr {
                             td { (stage.say) @if stage.failed > 0 { " " span class="failed" { "failed in " (counted(stage.failed, "run")) } } }
+                            @if has_pauses { td class="number" { (stage.pause.map(time).unwrap_or_default()) } }
                             td class="number" { (time(Seconds::from_millis(from.unwrap_or(0)))) }
                             td class="bar" {
                                 span class="extremes" style=(extent(first.copied().unwrap_or(0), *last, end)) {}
@@ -489,6 +507,7 @@ fn procedure(stages: &[Stage]) -> Markup {
             p class="note" {
                 "When each step begins, and how long it takes: the median over the runs, and thin lines from the earliest "
                 "beginning to the latest end. The right edge is " (time(Seconds::from_millis(end))) "."
+                @if has_pauses { " A pause is the longest gap between two rounds after the step's actions, in any run." }
             }
         }
     }

@@ -241,7 +241,7 @@ fn carry_out(tasks: &mut [Task], options: &Options, fence: &Fence, reporter: &mu
         loop {
             while in_flight < options.jobs && !fence.is_closed() {
                 let Some(job) = next_job(tasks) else { break };
-                reporter.begin(job.task);
+                reporter.begin(&job);
                 to_workers.send(job).expect("the workers wait for jobs until this end is dropped");
                 in_flight += 1;
             }

@@ -63,7 +63,7 @@ fn merged_results_and_those_of_earlier_releases_are_remembered() {
             let flags = format!("--shard {shard}/2 --previous {previous} --results {shard}.jsonl");
             folder.exits(&format!("run a.toml --seeds 2 --check-determinism 0 {flags}"), 0);
         }
-        let said = folder.exits(&format!("merge 1.jsonl 2.jsonl --previous {previous}"), 0).out;
+        let said = folder.exits(&format!("merge 1.jsonl 2.jsonl --previous {previous} --verbose"), 0).out;
         has_all(&said, &["[resolved] violated: step-1", "seeds 0..1, 9, ", "3 passed, 0 failed"]);
     }
 }

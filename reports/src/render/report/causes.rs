@@ -75,12 +75,14 @@ impl Report {
     }
 }
 
-fn leftovers(failure: &Failure) -> impl Iterator<Item = &String> {
+/// The kinds of what an unfinished procedure has left behind. Nothing for any other failure.
+pub fn leftovers(failure: &Failure) -> impl Iterator<Item = &String> {
     failure.class.causes.iter().filter(|_| failure.property == NOTHING_LEFT_BEHIND)
 }
 
 /// A line for each kind of leftover, or else the first line of the detail.
-fn in_short(failure: &Failure) -> Vec<String> {
+#[must_use]
+pub fn in_short(failure: &Failure) -> Vec<String> {
     let line_of = |kind: &String| failure.detail.lines().find(|line| line.starts_with(&format!("{kind}: ")));
     let first = format!("{}: {}", failure.property, failure.detail.lines().next().unwrap_or_default());
     let mut lines = Vec::from_iter(leftovers(failure).filter_map(line_of));

@@ -1,5 +1,7 @@
 //! Joins the scenarios' lists of what a pass does not cover, so that each thing is said once.
 
+use std::collections::BTreeSet;
+
 use maud::{Markup, html};
 
 use super::Report;
@@ -15,11 +17,12 @@ pub const NAMED_MAX: usize = 3;
 /// The caveats of all scenarios that have the same summary.
 #[derive(Debug)]
 pub struct CaveatGroup<'a> {
+    /// The kind of the first of them.
+    pub kind: &'a str,
     /// That summary.
     pub summary: &'a str,
     /// What it is about, and where.
     pub occurrences: Vec<Occurrence<'a>>,
-    is_warning: bool,
 }
 
 /// The subjects of a [`CaveatGroup`] that occur in exactly the same scenarios.
@@ -38,6 +41,12 @@ impl<'a> CaveatGroup<'a> {
     pub fn heading(&self) -> String {
         let has_subjects = self.occurrences.iter().any(|occurrence| !occurrence.subjects.is_empty());
         if has_subjects { format!("{}:", self.summary) } else { self.summary.to_owned() }
+    }
+
+    /// How many scenarios have one of its caveats.
+    #[must_use]
+    pub fn scenario_count(&self) -> usize {
+        BTreeSet::from_iter(self.occurrences.iter().flat_map(Occurrence::names)).len()
     }
 
     fn add(&mut self, caveat: &'a Caveat, scenario: &'a ScenarioResult, total: usize) {
@@ -114,15 +123,14 @@ impl Report {
                 let summary = caveat.summary.as_str();
                 let index = groups.iter().position(|group| group.summary == summary).unwrap_or(groups.len());
                 if index == groups.len() {
-                    let is_warning = caveat.is_warning();
-                    groups.push(CaveatGroup { summary, occurrences: Vec::new(), is_warning });
+                    groups.push(CaveatGroup { kind: &caveat.kind, summary, occurrences: Vec::new() });
                 }
                 groups[index].add(caveat, scenario, self.scenarios.len());
             }
         }
 
         groups.iter_mut().for_each(CaveatGroup::join_subjects_of_the_same_scenarios);
-        groups.sort_by_key(|group| group.is_warning);
+        groups.sort_by_key(|group| group.kind == Caveat::WARNING);
         groups
     }
 

@@ -27,11 +27,13 @@ impl Report {
             subjects.map(|(name, digests)| json!({ "name": name, "digest": BTreeMap::from_iter(digests) }));
         let configuration = self.scenarios.iter().map(|scenario| {
             let ScenarioResult { scenario: name, text, outcome, seeds, mode, scope, .. } = scenario;
+            // The scope also has the flags that change a scenario's text. A scenario without a run has no scope.
+            let flags = scope.modes.first().cloned().unwrap_or_else(|| mode.to_string());
             let mut annotations = json!({
                 "outcome": outcome,
                 "seeds": seeds,
                 "seed_ranges": scope.seeds,
-                "mode": mode.to_string(),
+                "mode": flags,
                 "recommended": scope.modes.iter().any(|mode| mode.contains("recommended")),
                 "builds": scope.builds,
                 "rounds": scope.rounds,

@@ -97,7 +97,7 @@ pub(super) struct RunFlags {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["live", "strike", "swarm", "defect", "seed", "baseline", "shard"], help_heading = "Earlier sweeps")]
     save_baseline: Option<PathBuf>,
     /// Print the counters of each scenario: rounds, faults, where planted defects were found, and messages, timers,
-    /// writes and syncs per round and per idle second.
+    /// writes and syncs per round and per idle second. Also print all that a pass does not cover.
     #[arg(long, short, help_heading = "Output")]
     verbose: bool,
     /// Write the result lines, as --format json prints them. This may be the file of --previous.

@@ -32,7 +32,7 @@ pub(crate) struct Flags {
     /// How to print the results.
     #[arg(long, value_enum, default_value_t = Format::Human)]
     format: Format,
-    /// Print the counters of each scenario.
+    /// Print the counters of each scenario, and all that a pass does not cover.
     #[arg(long, short)]
     verbose: bool,
     /// Write a JUnit file.

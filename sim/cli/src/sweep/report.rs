@@ -1,8 +1,8 @@
 //! What a sweep prints while it runs, and the files that it writes at the end.
 //!
 //! - [`lines`]: the columns; [`summary`]: the counts; [`counters`]: what `--verbose` adds.
-//! - [`failure`]: a run that failed.
-//! - [`caveats`]: what a pass does not cover; [`warnings`]: the warnings among that.
+//! - [`failure`]: a run that failed; [`backlog`]: when it is printed; [`explained`]: at what length.
+//! - [`caveats`]: what a pass does not cover; [`warnings`]: the warnings among that; [`not_covered`]: what is printed.
 //! - [`mutation`]: what `--mutate` has found.
 //! - [`page`]: the diagrams and traces of the HTML report.
 //! - [`progress`]: the progress bar.
@@ -14,7 +14,7 @@ use std::{fs, io};
 
 use zipnet_reports::coverage::Coverage;
 use zipnet_reports::mutation::MutatedStep;
-use zipnet_reports::report::{NAMED_MAX, NOT_COVERED};
+use zipnet_reports::report::Disruptions;
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
     Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope,
@@ -24,7 +24,7 @@ use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_world::util::count;
 
 use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together};
-use super::process::{Job, Outcome, Part};
+use super::process::{Broken, Job, Outcome, Part};
 use super::task::Task;
 use super::variant::Variant;
 use super::{INTERRUPTED, Options, baselines, memory};
@@ -34,27 +34,29 @@ use crate::sweep::one;
 use crate::ui::streams::{Format, colored_to_stderr, colored_to_stdout, json_to_stdout, to_stderr};
 use crate::ui::{output, terminal};
 
+mod backlog;
 mod caveats;
 mod counters;
+mod explained;
 mod failure;
 mod github;
 mod junit;
 mod lines;
 mod mutation;
+mod not_covered;
 mod page;
 mod progress;
 mod summary;
 mod warnings;
 
+use backlog::Backlog;
 use counters::Sums;
+use explained::{Explained, Novelty};
 pub(crate) use failure::{describe, gloss};
 pub(crate) use github::annotate;
 use lines::{Label, Layout, short_time, verbatim};
 use progress::Progress;
 use summary::Tally;
-
-/// Failures shown in full per scenario; of the rest, only the seeds are listed.
-const SHOWN: usize = 3;
 
 /// The most seeds that are listed for a scenario.
 const SEEDS_LISTED: usize = 20;
@@ -67,9 +69,12 @@ const UNWRITTEN: &str = "results could not be written";
 pub(crate) struct Reporter<'o> {
     options: &'o Options,
     watch: Stopwatch,
-    /// By task: when its first run began, and how many failures were shown.
+    /// By task: when its first run began.
     started: BTreeMap<usize, Stopwatch>,
-    shown: BTreeMap<usize, usize>,
+    backlog: Backlog,
+    explained: Explained,
+    /// The tasks and reasons of the aborted runs that were printed.
+    aborted: BTreeSet<(usize, String)>,
     /// Tasks before this one have their line.
     settled: usize,
     /// The verdict of the runs, regardless of write errors.
@@ -121,7 +126,9 @@ impl<'o> Reporter<'o> {
             options,
             watch: Stopwatch::start(),
             started: BTreeMap::new(),
-            shown: BTreeMap::new(),
+            backlog: Backlog::default(),
+            explained: Explained::default(),
+            aborted: BTreeSet::new(),
             settled: 0,
             verdict: Exit::Held,
             has_write_error: false,
@@ -156,9 +163,12 @@ impl<'o> Reporter<'o> {
         self.line(&self.layout.labelled(Label::Running, None, &text));
     }
 
-    /// Notes that a run of this task begins.
-    pub(crate) fn begin(&mut self, task: usize) {
-        self.started.entry(task).or_insert_with(Stopwatch::start);
+    /// Notes that a run begins.
+    pub(crate) fn begin(&mut self, job: &Job) {
+        self.started.entry(job.task).or_insert_with(Stopwatch::start);
+        if job.part == Part::Sweep {
+            self.backlog.begin(job.task, job.seed);
+        }
     }
 
     /// Shows how far the sweep is.
@@ -166,25 +176,39 @@ impl<'o> Reporter<'o> {
         self.progress.update(tasks);
     }
 
-    /// Prints the outcome of one run: a result line, or a failure in full.
+    /// Takes the outcome of one run, and prints its result line. [`settle`](Self::settle) prints its failure.
     pub(crate) fn run(&mut self, task: &Task, job: &Job, outcome: &Outcome) {
+        let mut failed = None;
         match outcome {
             Outcome::Cut => {}
-            Outcome::Broken(broken) => self.progress.suspend(|| {
-                to_stderr(&failure::describe_broken(&job.scenario.display().to_string(), job.seed, broken));
-                annotate(&task.scenario.path, 1, &broken.what);
-            }),
+            Outcome::Broken(broken) => self.abort(task, job, broken),
             // The line of the scenario has the results of its mutants.
             Outcome::Finished(_) if matches!(job.part, Part::Mutant(_)) => {}
             Outcome::Finished(result) => {
                 let line = Line::Run(Box::new(result.without_checkpoints()));
                 self.page.add(&line);
                 self.data(&line);
-                if job.part == Part::Sweep {
-                    self.failure(task, job.task, result);
-                }
+                failed = (result.verdict != Verdict::Held).then(|| result.without_checkpoints());
             }
         }
+        if job.part == Part::Sweep {
+            self.backlog.end(job.task, job.seed, failed);
+        }
+    }
+
+    /// Prints a run that ended without a result. Only the first with its reason shows its output.
+    fn abort(&mut self, task: &Task, job: &Job, broken: &Broken) {
+        let is_first = self.aborted.insert((job.task, broken.what.clone()));
+        let mut shown = broken.clone();
+        if !is_first && !self.options.verbose {
+            shown.said.clear();
+        }
+        self.progress.suspend(|| {
+            to_stderr(&failure::describe_broken(&job.scenario.display().to_string(), job.seed, &shown));
+            if is_first {
+                annotate(&task.scenario.path, 1, &broken.what);
+            }
+        });
     }
 
     /// Takes the runs of these sweeps, out of `expected` shards, and prints those that failed. The overall exit code is
@@ -215,29 +239,37 @@ impl<'o> Reporter<'o> {
         if let Some(link) = trace.as_deref().and_then(|trace| page::link(self.options, trace)) {
             self.page.add_trace(&task.scenario.path, result.seed, &link);
         }
-        let shown = self.shown.entry(index).or_default();
-        *shown += 1;
-        if *shown > SHOWN {
-            return;
-        }
+
+        let name = format!("{} seed {}", self.shown_name(&task.scenario.name), result.seed);
+        let novelty = self.explained.add(index, &name, result);
+        let text = match &novelty {
+            Novelty::Seed => return,
+            _ if self.options.verbose => failure::describe_verbosely(result),
+            Novelty::Cluster => describe(result),
+            Novelty::Variation { of } => failure::mention(result, of),
+        };
+
         if self.options.format == Format::Human {
             let lead = self.layout.paint(result.exit(), &format!("{:>7} {}", "---", result.verdict)) + " ";
-            let title =
-                format!("{} seed {}{}", self.shown_name(&task.scenario.name), result.seed, gloss(result));
-            let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &title), describe(result)];
+            let mut lines = vec![terminal::wrap_to(self.layout.width, &lead, &(name + gloss(result))), text];
             lines.extend(trace.map(|it| verbatim(&format!("zipnet-sim show {}", one::quoted_path(&it)))));
             self.line(&(lines.join("\n") + "\n"));
         }
-        if let Some(failure) = &result.failure {
+        if novelty == Novelty::Cluster
+            && let Some(failure) = &result.failure
+        {
             let text = format!("{}: {} {}", failure.property, failure.sentence, failure.detail);
             self.progress.suspend(|| annotate(&failure.file, failure.line, &text));
         }
     }
 
-    /// Prints the line of each scenario that is finished, in the order of the selection.
+    /// Prints the failures that are due, and the line of each scenario that is finished, in the order of the selection.
     pub(crate) fn settle(&mut self, tasks: &[Task]) {
         while let Some(task) = tasks.get(self.settled).filter(|task| task.is_finished()) {
             self.scenario(task, None);
+        }
+        while let Some((index, result)) = self.backlog.next_in_order() {
+            self.failure(&tasks[index], index, &result);
         }
     }
 
@@ -367,7 +399,11 @@ impl<'o> Reporter<'o> {
     fn summary(&self, cut: Option<&str>, elapsed: Seconds) -> String {
         let (layout, tally) = (self.layout, &self.tally);
         let mut lines = vec![String::new()];
-        lines.extend(self.not_covered());
+        let is_verbose = self.options.verbose;
+        if tally.passed() > 0 {
+            let groups = self.page.not_covered();
+            lines.extend(not_covered::describe(&groups, layout, is_verbose, |name| self.shown_name(name)));
+        }
         let clusters = self.page.unexpected();
         if clusters.runs() > 1 || self.clusters.iter().any(|cluster| cluster.trend.is_some()) {
             for line in clusters.to_string().lines() {
@@ -380,7 +416,7 @@ impl<'o> Reporter<'o> {
             }
             lines.push(String::new());
         }
-        let mut counts = tally.summary(self.options.live.is_some(), self.options.unlink).into_iter();
+        let mut counts = tally.summary(self.options).into_iter();
         lines.extend(
             counts.next().map(|first| layout.labelled(Label::Summary(self.exit()), Some(elapsed), &first)),
         );
@@ -390,11 +426,16 @@ impl<'o> Reporter<'o> {
             1 => describe_set(*size),
             _ => format!("{}, in {}", describe_set(*size), self.shown_name(name)),
         });
+        let set_limit = (is_verbose && anonymity.is_some()).then(|| SET_LIMIT.to_owned());
+        // A failure can be repeated only with its build, and a rehearsal is about the releases that it names.
+        let needs_scope = is_verbose || self.exit() != Exit::Held || !self.scope.upgrades.is_empty();
         lines.extend(
             counts
                 .chain(mutation::summarize(&self.mutated))
-                .chain(anonymity.into_iter().flat_map(|line| [line, SET_LIMIT.to_owned()]))
-                .chain([self.scope.to_string()])
+                .chain(self.page.disruptions(|name| self.shown_name(name)))
+                .chain(anonymity)
+                .chain(set_limit)
+                .chain(needs_scope.then(|| self.scope.to_string()))
                 .chain(self.covered.clone())
                 .chain(stopped)
                 .chain([self.outcome()])
@@ -408,31 +449,16 @@ impl<'o> Reporter<'o> {
         lines.join("\n")
     }
 
-    /// The list of what a pass does not cover, and an empty line. Nothing if the list is empty, or no run has passed.
-    fn not_covered(&self) -> Vec<String> {
-        let groups = self.page.not_covered();
-        if groups.is_empty() || self.tally.passed() == 0 {
-            return Vec::new();
-        }
-        let named_max = if self.options.verbose { usize::MAX } else { NAMED_MAX };
-
-        let mut lines = vec![format!("{NOT_COVERED}:")];
-        for group in groups {
-            lines.push(self.layout.bullet(&group.heading()));
-            let texts =
-                group.occurrences.iter().map(|it| it.describe(named_max, |name| self.shown_name(name)));
-            lines.extend(texts.filter(|text| !text.is_empty()).map(|text| self.layout.below_bullet(&text)));
-        }
-        lines.push(String::new());
-        lines
-    }
-
     /// A scenario's name without the prefix that all have.
     fn shown_name<'n>(&self, name: &'n str) -> &'n str {
         name.strip_prefix(&self.shared_prefix).unwrap_or(name)
     }
 
     fn scenario(&mut self, task: &Task, cut: Option<&str>) {
+        while let Some(result) = self.backlog.next_of(self.settled) {
+            self.failure(task, self.settled, &result);
+        }
+
         let judgement = judge(task, cut);
         let elapsed = self.started.get(&self.settled).map_or(Seconds::ZERO, |watch| watch.elapsed().into());
         self.settled += 1;
@@ -518,6 +544,9 @@ impl<'o> Reporter<'o> {
             prose.push(format!("{}, {time} {passed}, {cpu} of CPU time", counted_len(seeds(task), "seed")));
             prose.push(sums.to_string());
             prose.extend(smallest_set(task).map(|size| format!("{} {SET_LIMIT}", describe_set(size))));
+            let mut disruptions = Disruptions::default();
+            task.sweep.results().for_each(|result| disruptions.add(result));
+            prose.extend(disruptions.lines(None));
             prose.extend(sums.rates());
         }
         if task.until_saturated {
@@ -536,7 +565,7 @@ impl<'o> Reporter<'o> {
             hunt.filter(|_| self.options.verbose || judgement.exit != Exit::Held && task.is_finished()),
         );
         let failed: Vec<_> = task.failed_seeds().collect();
-        if failed.len() > SHOWN {
+        if failed.len() > 1 {
             let listed: Vec<_> = failed.iter().take(SEEDS_LISTED).map(u64::to_string).collect();
             let more = failed.len() - listed.len();
             let more = if more > 0 { format!(" and {more} more") } else { String::new() };

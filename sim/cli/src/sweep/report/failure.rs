@@ -1,5 +1,6 @@
 //! Describes a run that failed or crashed.
 
+use zipnet_reports::report::in_short;
 use zipnet_reports::words::{one_line, printable};
 use zipnet_reports::{RunResult, Verdict};
 use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
@@ -14,6 +15,25 @@ const SAID: usize = 12;
 /// What failed, where, and the command that repeats it, wrapped for the terminal.
 pub(crate) fn describe(result: &RunResult) -> String {
     let (prose, to_copy) = parts(result);
+    wrapped(&prose, &to_copy)
+}
+
+/// [`describe`] with the internal limits of the run.
+pub(super) fn describe_verbosely(result: &RunResult) -> String {
+    let (mut prose, to_copy) = parts(result);
+    prose.extend(tuning(result));
+    wrapped(&prose, &to_copy)
+}
+
+/// A run whose cluster was explained with the run `first`: its own cause in short, and the command that repeats it.
+pub(super) fn mention(result: &RunResult, first: &str) -> String {
+    let mut prose = Vec::from_iter(result.failure.iter().flat_map(in_short));
+    prose.push(format!("in the same cluster as {first}"));
+    let command = result.failure.as_ref().map(|failure| failure.reproduce.clone());
+    wrapped(&prose, command.as_slice())
+}
+
+fn wrapped(prose: &[String], to_copy: &[String]) -> String {
     let prose = prose.iter().map(|line| terminal::wrap_item(INDENT, line));
     prose.chain(to_copy.iter().map(|line| verbatim(line))).collect::<Vec<_>>().join("\n")
 }
@@ -33,9 +53,10 @@ pub(crate) fn gloss(result: &RunResult) -> &'static str {
     }
 }
 
-/// [`describe`] for a JUnit file, which does not depend on the terminal.
+/// [`describe_verbosely`] for a JUnit file, which does not depend on the terminal.
 pub(super) fn unwrapped(result: &RunResult) -> String {
-    let (prose, to_copy) = parts(result);
+    let (mut prose, to_copy) = parts(result);
+    prose.extend(tuning(result));
     let lines = prose.iter().chain(&to_copy).map(|line| format!("{:14}{}", "", printable(line)));
     lines.collect::<Vec<_>>().join("\n")
 }
@@ -53,11 +74,14 @@ fn parts(result: &RunResult) -> (Vec<String>, Vec<String>) {
     lines.extend(failure.detail.lines().map(str::to_owned));
     lines.extend(failure.events.iter().map(|event| format!("  {event}")));
     lines.extend(result.strike.clone());
-    if !result.tuning.is_empty() {
-        let values: Vec<_> = result.tuning.iter().map(|(name, value)| format!("{name} {value}")).collect();
-        lines.push(format!("internal limits that differ from production in this run: {}", values.join(", ")));
-    }
     (lines, vec![format!("{}:{}", failure.file, failure.line), failure.reproduce.clone()])
+}
+
+fn tuning(result: &RunResult) -> Option<String> {
+    let values = Vec::from_iter(result.tuning.iter().map(|(name, value)| format!("{name} {value}")));
+    let lead =
+        "internal limits that differ from production in this run (see Tuning in docs/reference/simulator.md)";
+    (!values.is_empty()).then(|| format!("{lead}: {}", values.join(", ")))
 }
 
 /// A run that ended without a result.

@@ -71,6 +71,11 @@ impl Layout {
         terminal::wrap_to(self.width, &format!("{} {time}", self.paint(exit, &label.plain())), text)
     }
 
+    /// Text that begins in the first column.
+    pub(super) fn plain(self, text: &str) -> String {
+        terminal::wrap_to(self.width, "", text)
+    }
+
     /// Text below a scenario's line.
     pub(super) fn detail(self, text: &str) -> String {
         terminal::wrap_to(self.width, INDENT, text)

@@ -5,6 +5,7 @@ use zipnet_reports::{Exit, RunResult, Seconds, Verdict};
 use zipnet_sim_world::util::count;
 
 use super::lines::short_time;
+use crate::sweep::Options;
 use crate::sweep::judge::Judgement;
 use crate::sweep::task::Task;
 
@@ -85,7 +86,8 @@ impl Tally {
     }
 
     /// The lines of the summary. What they call failed below the first one adds up to [`failed`](Self::failed).
-    pub(super) fn summary(&self, is_live: bool, asks_unlink: bool) -> Vec<String> {
+    pub(super) fn summary(&self, options: &Options) -> Vec<String> {
+        let is_live = options.live.is_some();
         let unless_zero = |count: u64, text: String| (count > 0).then_some(text);
         let split = |all: u64, what: &str, passed: u64, inconclusive: u64| {
             let failed = unless_zero(all - passed, format!(", {} failed", all - passed)).unwrap_or_default();
@@ -109,11 +111,9 @@ impl Tally {
                 self.defects,
                 format!("{} of {} found", self.defects_found, counted(self.defects, "planted defect")),
             ),
-            unless_zero(
-                self.repeated,
-                format!("{} repeated to check determinism", counted(self.repeated, "run")),
-            ),
-            (self.unlinked > 0 || asks_unlink)
+            (options.verbose && self.repeated > 0)
+                .then(|| format!("{} repeated to check determinism", counted(self.repeated, "run"))),
+            (options.verbose && self.unlinked > 0 || options.unlink)
                 .then(|| format!("{} repeated to check unlinkability", counted(self.unlinked, "run"))),
             // CI scripts read this line.
             (!is_live).then(|| format!("{} events in all", self.events)),
@@ -131,7 +131,6 @@ impl Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sweep::Options;
     use crate::sweep::choice::{Choice, Seeds};
     use crate::sweep::judge::judge;
     use crate::sweep::process::Outcome;
@@ -170,7 +169,7 @@ mod tests {
             "20000 events in all",
             "20m00s simulated, 2.0s of CPU time",
         ];
-        assert_eq!(all.summary(false, false), expected);
+        assert_eq!(all.summary(&options()), expected);
         assert_eq!((all.passed(), all.failed()), (18, 2 + 1 + 2));
     }
 }
