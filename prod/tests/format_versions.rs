@@ -124,6 +124,21 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::RESULTS, 1, "sim/tests/fixtures/4881d415/shard-1.jsonl"),
     (formats::RESULTS, 1, "sim/tests/fixtures/4881d415/shard-2.jsonl"),
     (formats::BASELINE, 3, "sim/tests/fixtures/4881d415/baseline.jsonl"),
+    (formats::DEPLOYMENT, 2, "prod/tests/fixtures/5214ca64/offers"),
+    (formats::CONVERSATION, 2, "prod/tests/fixtures/5214ca64/offers/frank/conversation"),
+    (formats::OFFER, 1, "prod/tests/fixtures/5214ca64/offers/alice/server/offer.toml"),
+    (formats::HISTORY, 1, "prod/tests/fixtures/5214ca64/offers/keys/bob.key.history"),
+    (formats::DEPLOYMENT, 2, "prod/tests/fixtures/5214ca64/schemas/deployment.v2.json.gz"),
+    (formats::LOG_LINES, 1, "prod/tests/fixtures/5214ca64/schemas/log_lines.v1.json.gz"),
+    (formats::SCENARIO, 1, "prod/tests/fixtures/5214ca64/schemas/scenario.v1.json.gz"),
+    (formats::RESULTS, 1, "prod/tests/fixtures/5214ca64/schemas/results.v1.json.gz"),
+    (formats::SCENARIO, 1, "sim/tests/fixtures/5214ca64/scenarios"),
+    (formats::TRACE, 2, "sim/tests/fixtures/5214ca64/short-deployed.trace"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/results.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/mutants"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/shard-1.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/shard-2.jsonl"),
+    (formats::BASELINE, 3, "sim/tests/fixtures/5214ca64/baseline.jsonl"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

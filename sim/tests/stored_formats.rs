@@ -36,9 +36,15 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
 
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
-    for (release, count) in
-        [("d345382", 3), ("8f9bb1c", 3), ("07d5a64b", 3), ("3998179a", 2), ("9ac9bf62", 2), ("4881d415", 3)]
-    {
+    for (release, count) in [
+        ("d345382", 3),
+        ("8f9bb1c", 3),
+        ("07d5a64b", 3),
+        ("3998179a", 2),
+        ("9ac9bf62", 2),
+        ("4881d415", 3),
+        ("5214ca64", 3),
+    ] {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
             fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
@@ -69,6 +75,12 @@ fn a_trace_has_all_its_events_and_its_result() {
         ("3998179a", "short-coded", "scenarios/short-coded.toml", "held after 16.000 s and 3817 events"),
         ("9ac9bf62", "short-coded", "scenarios/short-coded.toml", "held after 19.400 s and 4458 events"),
         ("4881d415", "short-coded", "scenarios/short-coded.toml", "held after 19.300 s and 4425 events"),
+        (
+            "5214ca64",
+            "short-deployed",
+            "scenarios/short-deployed.toml",
+            "held after 42.700 s and 10768 events",
+        ),
     ] {
         let folder = fixtures(release);
         let shown = folder.exits(&format!("show {name}.trace"), 0).out;
@@ -136,8 +148,14 @@ fn the_trace_of_a_release_is_replayed_with_its_choices() {
 
 #[test]
 fn baselines_with_titles_and_with_activity_read_back() {
-    for text in ["baseline-2.jsonl", "baseline-3.jsonl", "9ac9bf62/baseline.jsonl", "4881d415/baseline.jsonl"]
-        .map(|name| fixtures(".").read(name))
+    for text in [
+        "baseline-2.jsonl",
+        "baseline-3.jsonl",
+        "9ac9bf62/baseline.jsonl",
+        "4881d415/baseline.jsonl",
+        "5214ca64/baseline.jsonl",
+    ]
+    .map(|name| fixtures(".").read(name))
     {
         assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
     }
@@ -145,7 +163,7 @@ fn baselines_with_titles_and_with_activity_read_back() {
 
 #[test]
 fn result_lines_are_merged_to_the_same_totals() {
-    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62", "4881d415"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62", "4881d415", "5214ca64"] {
         let read = |name: &str| fixtures(release).read(name);
         let merged = fixtures(release).exits("merge shard-1.jsonl shard-2.jsonl --format json", 0).out;
         let mut expected = json_lines(&read("expected/merged.jsonl"));
@@ -184,6 +202,14 @@ fn the_results_of_two_releases_read_back() {
 }
 
 #[test]
+fn the_results_of_mutated_steps_read_back() {
+    let lines = rewritten("5214ca64/mutants");
+    let steps = lines[1]["mutation"].as_array().unwrap();
+    let needs = Vec::from_iter(steps.iter().map(|step| step["need"].as_str().unwrap()));
+    assert_eq!(needs, ["assertion", "precaution", "needed"]);
+}
+
+#[test]
 fn the_optional_fields_of_results_read_back() {
     let lines = rewritten("optional-fields");
     let [run, .., scenario, sweep] = lines.as_array().unwrap().as_slice() else { panic!("{lines}") };
@@ -201,7 +227,7 @@ fn the_optional_fields_of_results_read_back() {
 fn a_baseline_keeps_every_rate_when_another_scenario_is_added() {
     // Lines are sorted by scenario.
     for (release, line) in
-        [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1), ("4881d415", 1)]
+        [("8f9bb1c", 0), ("07d5a64b", 1), ("3998179a", 1), ("9ac9bf62", 1), ("4881d415", 1), ("5214ca64", 1)]
     {
         let (saved, before) =
             (Folder::empty("stored-formats-baseline"), fixtures(release).read("baseline.jsonl"));
@@ -244,13 +270,18 @@ fn a_sweep_is_compared_with_the_activity_in_a_baseline_of_format_3() {
 
 #[test]
 fn a_sweep_repeats_and_keeps_the_failures_of_saved_results() {
-    for release in ["3998179a", "9ac9bf62", "4881d415"] {
+    for (release, scenario) in [
+        ("3998179a", "scenarios/short-coded.toml"),
+        ("9ac9bf62", "scenarios/short-coded.toml"),
+        ("4881d415", "scenarios/short-coded.toml"),
+        ("5214ca64", "scenarios/short-deployed.toml"),
+    ] {
         let (stored, folder) = (fixtures(release), Folder::empty("stored-formats-results"));
-        for name in ["results.jsonl", "scenarios/short-coded.toml"] {
+        for name in ["results.jsonl", scenario] {
             folder.write(name, stored.read(name));
         }
         let memory = "--previous results.jsonl --results results.jsonl --check-determinism 0";
-        folder.exits(&format!("run scenarios/short-coded.toml --defect chain-records --seed 9 {memory}"), 1);
+        folder.exits(&format!("run {scenario} --defect chain-records --seed 9 {memory}"), 1);
 
         let clusters = |of: &Folder| json_lines(&of.read("results.jsonl")).pop().unwrap()["clusters"].take();
         let mut expected = clusters(&stored);

@@ -8,12 +8,12 @@ use super::{fixture, json, output, text};
 use crate::support::binary;
 
 /// The releases whose `build-info` names their formats.
-const WITH_FORMATS: [&str; 4] = ["07d5a64b", "3998179a", "9ac9bf62", "4881d415"];
+const WITH_FORMATS: [&str; 5] = ["07d5a64b", "3998179a", "9ac9bf62", "4881d415", "5214ca64"];
 
 #[test]
 fn the_server_keeps_its_commands_and_flags() {
     let help = output("server", &["--help"]);
-    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62", "4881d415"] {
+    for release in ["8f9bb1c", "07d5a64b", "3998179a", "9ac9bf62", "4881d415", "5214ca64"] {
         let released = text(&format!("{release}/help.txt"));
         let (released, current) = (commands_and_flags(&released), commands_and_flags(&help));
         assert!(released.contains("build-info") && released.contains("--new-log"), "{released:?}");

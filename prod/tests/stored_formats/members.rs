@@ -107,7 +107,7 @@ fn a_members_service_starts_with_the_whole_conversation() {
 }
 
 /// All entries in a conversation's file, and its last positions.
-fn conversation(file: &str) -> Value {
+pub(super) fn conversation(file: &str) -> Value {
     let (_header, updates) = file.split_once('\n').unwrap();
     let updates = json_lines(updates);
     let entries: Vec<_> = updates.iter().filter_map(|it| it["entries"].as_array()).flatten().collect();
