@@ -1,30 +1,44 @@
 //! The round parameters of the commands that create or change an instance.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
+use zipnet_core::layout::coded::{Code, ROW_BYTES_MAX};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
+use zipnet_facts::deployment::{self, Load};
+use zipnet_facts::variable::{LAYOUT, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN};
 use zipnet_node::config::{Build, PARAMETER_VARIABLES, read_parameters};
 
 use crate::error::CliError;
 use crate::flags;
 
-/// One flag for each variable.
+/// The sizes that only the slot layout has.
+const SLOT_SIZES: [&str; 3] = [NUM_SLOTS, SLOT_BYTES, TAG_LEN];
+
+/// One flag for each variable, for [`read`].
 pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    PARAMETER_VARIABLES.into_iter().filter_map(Variable::named).map(|variable| {
-        let default = variable.default().expect("every round parameter has a default");
-        let help = format!("{}; the variable is {} [default: {default}]", variable.help, variable.name);
-        flags::argument(variable).help(help)
+    variables().map(|variable| argument(variable, node_default(variable)))
+}
+
+/// The same flags for [`read_for_deployment`].
+pub(super) fn deployment_arguments() -> impl Iterator<Item = Arg> {
+    variables().map(|variable| match variable.name {
+        LAYOUT => argument(variable, "coded, or slots if one of their sizes is given"),
+        ROW_BYTES => {
+            argument(variable, &format!("{}, or more if the messages need it", deployment::row_bytes(0)))
+        }
+        _ => argument(variable, node_default(variable)),
     })
 }
 
 /// The same flags for [`edit`], which has no defaults and reads no variables.
 pub(super) fn edit_arguments() -> impl Iterator<Item = Arg> {
-    PARAMETER_VARIABLES.into_iter().filter_map(Variable::named).map(|it| flags::argument(it).help(it.help))
+    variables().map(|it| flags::argument(it).help(it.help))
 }
 
-/// Reads the flags, and the variables that they leave unset.
+/// Reads the flags, and the variables that they leave unset. The defaults are those of a node without a descriptor.
 ///
 /// # Errors
 /// If a value is invalid.
@@ -32,22 +46,62 @@ pub(super) fn read(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
 ) -> Result<RoundParams, CliError> {
-    read_over(matches, environment, &Build::CURRENT.params)
+    read_parameters(&given(matches, environment), &Build::CURRENT.params).map_err(CliError::config)
+}
+
+/// Like [`read`], with the defaults of a new deployment: the coded layout, with rows for this load and period.
+pub(super) fn read_for_deployment(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+    messages_per_day: u64,
+    period: Duration,
+) -> Result<RoundParams, CliError> {
+    let given = given(matches, environment);
+    let has_slot_size = SLOT_SIZES.iter().any(|size| given.contains_key(*size));
+    if has_slot_size && !given.contains_key(LAYOUT) {
+        return read(matches, environment);
+    }
+
+    // The rows depend on the message limit, so that is read first, with rows that allow any valid one.
+    let widest = Code::new(ROW_BYTES_MAX, u32::try_from(Code::DEFAULT.max_message_bytes())?)?;
+    let params = read_parameters(&given, &RoundParams::coded(widest)).map_err(CliError::config)?;
+    if params.code().is_none() || given.contains_key(ROW_BYTES) {
+        return Ok(params);
+    }
+
+    let max_message_bytes = params.payload_bytes();
+    let row_bytes = Load { messages_per_day, max_message_bytes }.row_bytes(period);
+    Ok(RoundParams::coded(Code::new(row_bytes, u32::try_from(max_message_bytes)?)?))
 }
 
 /// Like [`read`], for an instance that exists: what no flag names stays as it is.
 pub(super) fn edit(matches: &ArgMatches, current: &RoundParams) -> Result<RoundParams, CliError> {
-    read_over(matches, &BTreeMap::new(), current)
+    read_parameters(&given(matches, &BTreeMap::new()), current).map_err(CliError::config)
 }
 
-fn read_over(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-    defaults: &RoundParams,
-) -> Result<RoundParams, CliError> {
+/// Whether a flag or variable names a layout, or a size that belongs to one.
+pub(super) fn names_layout(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> bool {
+    !given(matches, environment).is_empty()
+}
+
+/// The values of the flags, and of the variables that they leave unset. An empty value counts as none.
+fn given(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let settings = PARAMETER_VARIABLES.into_iter().filter_map(|variable| {
         let value = matches.get_one::<String>(variable).or_else(|| environment.get(variable))?;
         Some((variable.to_owned(), value.clone()))
     });
-    read_parameters(&settings.collect(), defaults).map_err(CliError::config)
+    settings.filter(|(_, value)| !value.is_empty()).collect()
+}
+
+fn variables() -> impl Iterator<Item = &'static Variable> {
+    PARAMETER_VARIABLES.into_iter().filter_map(Variable::named)
+}
+
+fn argument(variable: &'static Variable, default: &str) -> Arg {
+    let help = format!("{}; the variable is {} [default: {default}]", variable.help, variable.name);
+    flags::argument(variable).help(help)
+}
+
+fn node_default(variable: &Variable) -> &'static str {
+    variable.default().expect("every round parameter has a default")
 }

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use crate::support::{Ended, NAME, zipnet};
 
 mod changes;
+mod defaults;
 mod history;
 mod independent;
 mod install;
@@ -124,4 +125,8 @@ impl Folder {
     fn named(&self, statement: &str) -> BTreeSet<String> {
         serde_json::from_value(self.json(&format!("statements/{statement}.json"))["servers"].take()).unwrap()
     }
+}
+
+fn fixture(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }

@@ -42,6 +42,7 @@ use super::rules::plan::pauses::{Cause, pauses};
 use super::rules::plan::risk::{self, Consent, Refusal};
 use super::rules::plan::{Step, review};
 use super::rules::settings;
+use super::rules::traffic;
 use super::rules::words::fill;
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::changes;
@@ -127,6 +128,9 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
         risk::check_offer(&deployment.risks)?;
     }
     consent(&deployment, matches, is_received)?;
+    if let Some(note) = traffic::narrowed_delay(&deployment.applied, &deployment.next) {
+        deployment.report.note(file::NAME, &note);
+    }
 
     let rehearsal = rehearse::write(&deployment, &steps, matches)?;
     let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };

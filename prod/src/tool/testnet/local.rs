@@ -10,6 +10,7 @@ use zipnet::{Config, NodeSecret, PeerAddress, Reader, Round};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
+use zipnet_facts::deployment::MESSAGES_PER_DAY;
 use zipnet_node::descriptor::Descriptor;
 
 use self::demo::Demo;
@@ -43,14 +44,14 @@ pub(crate) fn command() -> Command {
         .arg(flags::switch("page").help(
             "Add a client with the page of zipnet join, and publish only one demo message",
         ))
-        .arg(flags::switch("silent").help("Publish no demo messages, which could collide with yours"))
+        .arg(flags::switch("silent").help("Publish no demo messages"))
         .arg(
             flags::option("rounds", "N")
                 .value_parser(clap::value_parser!(u64).range(1..))
                 .help("Stop after this many rounds"),
         )
         .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
-        .args(parameters::arguments())
+        .args(parameters::deployment_arguments())
         .arg(bin_dir())
         .arg(keep().help(
             "Keep the nodes' state folders, their audit logs and the descriptor in this folder, which a later run cannot resume [default: a temporary folder]",
@@ -60,11 +61,12 @@ pub(crate) fn command() -> Command {
 /// # Errors
 /// If a node cannot be started, or exits by itself.
 pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let params = parameters::read(matches, environment)?;
     let number = |name: &str| usize::from(*matches.get_one::<u16>(name).expect("it has a default"));
     let (servers, clients) = (number("servers"), number("clients"));
     let rounds = matches.get_one("rounds").copied();
     let period: Duration = *matches.get_one("period").expect("it has a default");
+    let messages_per_day = clients as u64 * u64::from(MESSAGES_PER_DAY);
+    let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
     let demo = Demo { period, is_silent: matches.get_flag("silent"), has_page: matches.get_flag("page") };
     let asked = signals::termination()?;
 

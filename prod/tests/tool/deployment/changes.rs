@@ -47,12 +47,12 @@ fn init_and_set_say_what_rounds_need_of_the_members() {
     let init = format!("init ./new --instance a {ADDRESSES} --clients 8");
     for (command, flags, floor, uplink) in [
         (init.as_str(), "--layout slots", 7, 128),
-        (&init, "--layout coded", 7, 128),
+        (&init, "--layout coded", 7, 64),
         (&init, "--layout coded --row-bytes 128 --max-absent 3", 5, 448),
         (&init, "--num-slots 8", 7, 16),
-        ("deployment set ./", "--num-slots 128", 7, 240),
-        ("deployment set ./", "--max-absent 0", 8, 128),
-        ("deployment set ./", "--round-period 30s", 7, 128),
+        ("deployment set ./", "--layout slots --num-slots 128", 7, 240),
+        ("deployment set ./", "--max-absent 0", 8, 64),
+        ("deployment set ./", "--round-period 30s", 7, 64),
     ] {
         let (said, needs) = (
             said(&format!("{command} {flags}")),
@@ -85,7 +85,7 @@ fn every_change_keeps_the_floors_lists_and_attestation_settings() {
         "remove ./ client-1",
         "add ./ archive http://127.0.0.1:1/b",
         "remove ./ archive-1",
-        "set ./ --num-slots 32 --slot-bytes 512",
+        "set ./ --layout slots --num-slots 32 --slot-bytes 512",
         "set ./ --tag-len 8",
     ] {
         let before = folder.contents();
@@ -167,7 +167,7 @@ fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() 
 
     // An operator has tightened one node's descriptor.
     folder.ok("descriptor create --refresh ./client-2/descriptor.json --min-servers 3 --to ./client-2/descriptor.json");
-    folder.refuses("deployment set ./ --num-slots 8", "client-2/descriptor.json differs");
+    folder.refuses("deployment set ./ --row-bytes 8", "client-2/descriptor.json differs");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
         assert_eq!(folder.json("descriptor.json")["min_participants"], fixed);
         assert_eq!(server["MIN_PARTICIPANTS"], fixed.to_string());
         assert_eq!(server.get("MAX_ABSENT").map(String::as_str), max_absent);
-        assert_eq!(folder.settings("client-2")["SEND_DELAY"], "3");
+        assert_eq!(folder.settings("client-2")["SEND_DELAY"], "1");
         let printed = folder.ok(&format!("init ./new --instance a {ADDRESSES} {flags} --dry-run"));
         printed.assert_stdout(&format!("A message hides among at least {among} clients"));
         printed.assert_stdout(&format!("{} members must be online at once", among.replace("the ", "")));
@@ -203,7 +203,7 @@ fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
     assert!(lowered.contains("use `zipnet wait leader` instead"), "{lowered}");
     let shortened = unwrapped(printed("deployment remove ./ client-2 --dry-run"));
     assert!(shortened.contains("hides among 3 clients instead of 4"), "{shortened}");
-    folder.refuses("deployment set ./ --send-delay 2", "ZIPNET_SEND_DELAY: 3 -> 2");
+    folder.refuses("deployment set ./ --send-delay 0", "ZIPNET_SEND_DELAY: 1 -> 0");
     folder.ok("deployment set ./ --max-absent 0 --send-delay 5");
     assert_eq!(folder.settings("server-3")["MAX_ABSENT"], "0");
     assert_eq!(folder.settings("client-5")["SEND_DELAY"], "5");
@@ -344,8 +344,8 @@ fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_
 
 #[test]
 fn a_coded_budget_sizes_the_rounds_and_keeps_the_send_delay() {
-    for (flag, send_delay) in [("", "3"), (" --send-delay 1", "1")] {
-        let folder = Folder::init(&format!("{ADDRESSES} --clients 12 --layout coded --metered 60{flag}"));
+    for (flag, send_delay) in [("", "1"), (" --send-delay 3", "3")] {
+        let folder = Folder::init(&format!("{ADDRESSES} --clients 12 --metered 60{flag}"));
 
         assert_eq!(folder.settings("server-2")["ROUND_PERIOD"], "7.5s");
         assert_eq!(folder.settings("client-2")["SEND_DELAY"], send_delay);
@@ -375,7 +375,7 @@ fn every_server_gets_a_shared_period_and_a_deadline_that_fits_it() {
 #[test]
 fn a_refusal_shows_the_different_risks_to_all_nodes() {
     let deployment = Folder::init(&format!("{ADDRESSES} --clients 3"));
-    deployment.edit("client-1/node.env", |text| text.replace("SEND_DELAY=3", "SEND_DELAY=9"));
+    deployment.edit("client-1/node.env", |text| text.replace("SEND_DELAY=1", "SEND_DELAY=9"));
     deployment.edit("client-2/node.env", |text| text.replace("LIFETIME=15m", "LIFETIME=5m"));
     for risk in ["client-1: ZIPNET_SEND_DELAY", "client-2: ZIPNET_KEY_LIFETIME"] {
         deployment.refuses("deployment apply ./ --overwrite", risk);

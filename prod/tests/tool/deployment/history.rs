@@ -10,7 +10,7 @@ use zipnet_link::config::descriptor::parse_history;
 
 use super::{ADDRESSES, Folder};
 use crate::support::{NAME, Process, assert_lands, reserved_address};
-use crate::tool::descriptor::init::start;
+use crate::tool::descriptor::init::{SHORT_ROUNDS, start};
 
 const KEY: &str = "./offline/operator-3.key";
 const KEY_COPY: &str = "offline/operator-3.key.history";
@@ -104,7 +104,7 @@ fn no_term_ends_without_a_record_of_the_new_server() {
 fn running() -> (Folder, Vec<Process>) {
     let [one, two, three, aggregator] = [(); 4].map(|()| reserved_address().to_string());
     let folder = Folder::init(&format!(
-        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3"
+        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3 {SHORT_ROUNDS}"
     ));
     let names = ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"];
     let nodes = names.map(|name| start(&folder.path, name, &[]));

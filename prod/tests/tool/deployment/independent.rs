@@ -78,8 +78,8 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
     let server = |id: &str| format!("nodes = [{{ name = 'server-9', id = '{id}' }},");
     for (old, new, cause) in [
         ("\"20%\"", "\"50%\"", "max_absent: 20% -> 50%"),
-        ("send_delay", "#", "send_delay: 3 -> unset"),
-        ("send_delay = \"3", "send_delay = \"9", "changes the fingerprint"),
+        ("send_delay", "#", "send_delay: 1 -> unset"),
+        ("send_delay = \"1", "send_delay = \"9", "changes the fingerprint"),
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("nodes = [", &server(&ids[0]).replace("server", "standby"), "replaces the aggregator"),
         ("send_delay", "audit_log", "is not a shared setting"),
@@ -313,7 +313,7 @@ fn changed_routes_are_shown_in_full() {
 fn an_omitted_server_does_not_skip_the_first_review() {
     let world = founded();
     world.edit("o0/deployment.toml", |text| {
-        text.replace("{ name = \"server-3", "#").replace("send_delay = \"3", "send_delay = \"1000")
+        text.replace("{ name = \"server-3", "#").replace("send_delay = \"1", "send_delay = \"1000")
     });
     assert!(world.must(0, "apply m0 o0/deployment.toml").contains("send_delay is 1000 instead of"));
     assert!(world.must(0, "apply g o0/deployment.toml").contains(&world.id("m1/client")));
@@ -420,7 +420,7 @@ fn a_removal_can_be_taken_without_a_weaker_setting_and_force_does_not_reach_the_
 #[test]
 fn a_member_rehearses_all_steps_and_an_invalid_node_none() {
     let world = founded();
-    for command in ["apply m0 o0/deployment.toml", "remove o0 m1", "set o0 --num-slots 32"] {
+    for command in ["apply m0 o0/deployment.toml", "remove o0 m1", "set o0 --row-bytes 32"] {
         world.must(0, command);
     }
     let printed = world.must(0, "apply m0 o0/deployment.toml --force --scenario change.toml");

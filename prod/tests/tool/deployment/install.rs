@@ -169,17 +169,15 @@ fn a_copy_that_lacks_a_change_of_an_earlier_release_is_refused() {
 
 #[test]
 fn a_machines_own_period_is_reported_only_if_the_deployment_has_one() {
-    for flags in ["", " --metered 20"] {
-        let folder = Folder::init(&format!("{ADDRESSES} --clients 50{flags}"));
+    let stored = Folder::copy_of(&super::fixture("07d5a64b/slots/deployment"));
+    let new = Folder::init(&format!("{ADDRESSES} --clients 3"));
+    for (folder, has_period) in [(stored, false), (new, true)] {
+        folder.ok("deployment apply ./");
         assert_eq!(install(&folder, "server-2", &["n"]).0, 0);
         folder.edit("root/etc/zipnet/n.env", |text| {
             text.replace("ZIPNET_ROUND_PERIOD", "#") + "ZIPNET_ROUND_PERIOD=7s\n"
         });
         let (code, output) = install(&folder, "server-2", &[]);
-        assert_eq!(
-            (code, output.contains("its own ZIPNET_ROUND_PERIOD")),
-            (0, !flags.is_empty()),
-            "{output}"
-        );
+        assert_eq!((code, output.contains("its own ZIPNET_ROUND_PERIOD")), (0, has_period), "{output}");
     }
 }

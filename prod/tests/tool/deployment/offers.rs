@@ -9,7 +9,7 @@ use zipnet_link::connection::offer::Offer;
 use super::Folder;
 use super::independent::founded;
 use crate::support::{NAME, reserved_address, until_fits};
-use crate::tool::descriptor::init::start;
+use crate::tool::descriptor::init::{SHORT_ROUNDS, start};
 
 const NODES: [(&str, &str); 4] = [("o0", "server"), ("o1", "server"), ("o2", "server"), ("g", "aggregator")];
 
@@ -26,7 +26,7 @@ fn on_loopback() -> Folder {
     }
 
     let members = String::from_iter((0..6).map(|n| format!(" m{n}.request")));
-    world.must(0, &format!("create o0 o0.request o1.request o2.request g.request{members}"));
+    world.must(0, &format!("create o0 o0.request o1.request o2.request g.request{members} {SHORT_ROUNDS}"));
     for name in ["o1", "o2"] {
         fs::copy(
             world.file("o0/server/committee-secret"),

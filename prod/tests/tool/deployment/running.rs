@@ -8,7 +8,8 @@ use nix::pty::{Winsize, openpty};
 
 use super::Folder;
 use crate::support::{WITHIN_REFUSED_FOR, assert_lands, command, reserved_address, until_fits};
-use crate::tool::descriptor::{init::start, wait_accepted};
+use crate::tool::descriptor::init::{SHORT_ROUNDS, start};
+use crate::tool::descriptor::wait_accepted;
 
 /// What a command prints on a terminal of 80 columns.
 fn on_terminal(folder: &Folder, arguments: &str) -> String {
@@ -31,7 +32,7 @@ fn on_terminal(folder: &Folder, arguments: &str) -> String {
 fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     let [one, two, three, four, aggregator] = [(); 5].map(|()| reserved_address().to_string());
     let folder = Folder::init(&format!(
-        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3"
+        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3 {SHORT_ROUNDS}"
     ));
     // The server that starts the log comes last.
     let names = ["client-1", "client-2", "aggregator-1", "server-3", "server-2", "server-1"];

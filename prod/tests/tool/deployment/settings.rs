@@ -70,8 +70,8 @@ fn a_rehearsal_notes_the_edits_of_an_archive() {
 #[test]
 fn a_misplaced_field_of_the_descriptor_warns() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 3"));
-    folder.edit("descriptor.json", |text| text.replace("\"num_slots", "\"min_servers\": 3, \"num_slots"));
-    folder.edit("deployment.toml", |text| text.replace("num_slots", "min_operators = 1, num_slots"));
+    folder.edit("descriptor.json", |text| text.replace("\"row_bytes", "\"min_servers\": 3, \"row_bytes"));
+    folder.edit("deployment.toml", |text| text.replace("row_bytes", "min_operators = 1, row_bytes"));
     folder.ok("descriptor verify ./descriptor.json").assert_stderr("`min_servers` inside `parameters`");
     folder.ok("deployment check ./").assert_stdout("`min_servers`").assert_stdout("`min_operators`");
 }

@@ -15,12 +15,15 @@ fn init(folder: &Path, servers: &str, aggregators: &str, more: &[&str]) -> Ended
     zipnet(&[&["init", folder.to_str().unwrap(), "--instance", NAME], &nodes[..], more].concat())
 }
 
-/// Starts a node from its folder. The variables only shorten rounds and choose the log format.
+/// The flags of a deployment whose servers [`start`] runs.
+pub(crate) const SHORT_ROUNDS: &str = "--round-period 1s --send-delay 0";
+
+/// Starts a node from its folder. The variables only shorten deadlines and choose the log format.
 pub(crate) fn start(deployment: &Path, name: &str, more: &[(&str, &str)]) -> Process {
     let role = name.split('-').next().unwrap();
     let mut environment = variables([("ZIPNET_FORMAT", "json"), ("ZIPNET_ANNOUNCE_INTERVAL", "2s")]);
     environment.extend(match role {
-        "server" => variables([("ZIPNET_ROUND_PERIOD", "300ms"), ("ZIPNET_ROUND_DEADLINE", "5s")]),
+        "server" => variables([("ZIPNET_ROUND_DEADLINE", "5s")]),
         "aggregator" => variables([("ZIPNET_FOLD_DEADLINE", "300ms")]),
         _ => variables([("ZIPNET_LISTEN", "127.0.0.1:0")]),
     });

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{Arg, ArgMatches};
+use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
+use zipnet_facts::deployment::{MESSAGES_PER_DAY, send_delay_at};
 use zipnet_facts::variable::{
-    HISTORY_DAYS, MAX_ABSENT, NUM_SLOTS, Policy, ROUND_PERIOD, ROW_BYTES, recommended_floor,
+    HISTORY_DAYS, MAX_ABSENT, NUM_SLOTS, Policy, ROUND_PERIOD, ROW_BYTES, SEND_DELAY, recommended_floor,
 };
 
 use super::arguments::given_settings;
@@ -15,7 +17,7 @@ use crate::flags;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
-use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds, requirements};
+use crate::tool::deployment::rules::traffic::{Group, Rounds, period, requirements};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters;
@@ -28,7 +30,7 @@ pub(crate) fn count_flag(name: &'static str, least: i64) -> Arg {
 }
 
 pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
-    let [absent, others @ .., period] = &SHARED;
+    let [absent, delay, key_lifetime, period] = &SHARED;
     let floors = [
         count_flag("min-participants", 2).help(
             "Fixed participant floor of servers and clients [default: half of the clients, at least 2]",
@@ -40,12 +42,20 @@ pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
         )),
         count_flag("min-operators", 1).help("Number of operators that must keep a server [default: all]"),
     ];
+    let timing = [
+        delay.argument().help(format!(
+            "{} [default: {}, or more with a shorter --round-period]",
+            delay.help,
+            delay.recommended()
+        )),
+        key_lifetime.argument().default_value(key_lifetime.recommended()),
+        period.argument().default_value(period.recommended()),
+    ];
     floors
         .into_iter()
-        .chain(others.iter().map(|it| it.argument().default_value(it.recommended())))
-        .chain([period.argument().help(format!("{} [default: {}]", period.help, period.recommended()))])
+        .chain(timing)
         .chain([client_settings::switch()])
-        .chain(parameters::arguments())
+        .chain(parameters::deployment_arguments())
         .chain(budget_arguments())
 }
 
@@ -53,9 +63,12 @@ fn budget_arguments() -> [Arg; 2] {
     let metered = flags::option("metered", "MB")
         .value_parser(clap::value_parser!(u32))
         .conflicts_with_all([NUM_SLOTS, "round-period"])
-        .help("Choose the round period and the vector's size for a budget of megabytes per client and day");
+        .help(
+            "Choose the round period and the vector's size for a budget of megabytes per client and day. A smaller \
+             vector loses more messages when members disconnect",
+        );
     let per_day = count_flag("per-day", 1)
-        .default_value(MESSAGES.to_string())
+        .default_value(MESSAGES_PER_DAY.to_string())
         .help("Expected number of messages per member and day");
     [metered, per_day]
 }
@@ -109,12 +122,13 @@ pub(crate) fn describe(
             settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].recommended().to_owned()).parse()?,
         ),
     };
-    let mut descriptor = descriptor::with_defaults(
-        statements,
-        parameters::read(matches, environment)?,
-        number("min-operators"),
-        floor,
-    )?;
+
+    let period = period(&settings);
+    settings.entry(SEND_DELAY).or_insert_with(|| send_delay_at(period).to_string());
+    let messages_per_day = u64::from(listed) * u64::from(per_day(matches));
+    let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
+
+    let mut descriptor = descriptor::with_defaults(statements, params, number("min-operators"), floor)?;
     client_settings::toggle(&mut descriptor, matches, true);
     let mut description = Description { settings, ..Description::new(descriptor) };
     for node in nodes {
@@ -124,12 +138,16 @@ pub(crate) fn describe(
         }
     }
     description.follow_statements()?;
-    meter(&mut description, matches)?;
+    meter(&mut description, matches, environment)?;
     Ok(description)
 }
 
 /// Sizes the rounds for `--metered`, if that is given. The send delay stays as it is.
-fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliError> {
+fn meter(
+    description: &mut Description,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
     let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
     let params = description.descriptor.params;
     let is_coded = params.code().is_some();
@@ -137,8 +155,16 @@ fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliE
         bail!("--metered chooses the size of coded rows: leave out --row-bytes");
     }
 
+    let group = group(description, matches);
+    let mut fitted = group.fit(params, f64::from(*budget));
+    if let Err(Some(least)) = fitted
+        && !parameters::names_layout(matches, environment)
+    {
+        fitted = fit_slots_instead(group, f64::from(*budget), least);
+    }
+
     let size_flag = if is_coded { "--max-message-bytes" } else { "--slot-bytes" };
-    let rounds = match group(description, matches).fit(params, f64::from(*budget)) {
+    let rounds = match fitted {
         Ok(rounds) => rounds,
         Err(Some(least)) => bail!(
             "a client of this group needs at least {} MB per day: raise --metered. The least budget also depends on \
@@ -158,13 +184,31 @@ fn meter(description: &mut Description, matches: &ArgMatches) -> Result<(), CliE
     Ok(())
 }
 
+/// Fits slots into a budget that is below the least one of the coded layout. The error is that of [`Group::fit`].
+fn fit_slots_instead(group: Group, budget: f64, coded_least: f64) -> Result<Rounds, Option<f64>> {
+    let rounds = group
+        .fit(RoundParams::DEFAULT, budget)
+        .map_err(|least| Some(least.map_or(coded_least, |least| least.min(coded_least))))?;
+
+    let warning = format!(
+        "warning: this budget allows only slots, in which messages can collide. The coded layout needs --metered {}",
+        coded_least.ceil()
+    );
+    crate::terminal::to_stderr(&fill(&warning, "", ""));
+    Ok(rounds)
+}
+
 /// The traffic and the delay that members can expect.
 pub(crate) fn traffic(description: &Description, matches: &ArgMatches) -> String {
     group(description, matches).summary(Rounds::of(description))
 }
 
 fn group(description: &Description, matches: &ArgMatches) -> Group {
-    Group::of(description, *matches.get_one("per-day").expect("it has a default"))
+    Group::of(description, per_day(matches))
+}
+
+fn per_day(matches: &ArgMatches) -> u16 {
+    *matches.get_one("per-day").expect("it has a default")
 }
 
 /// How many nodes of each kind there are.

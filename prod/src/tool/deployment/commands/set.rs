@@ -1,6 +1,7 @@
 //! `zipnet deployment set`: the settings that all nodes share.
 
 use clap::{ArgMatches, Command};
+use zipnet_facts::deployment::MESSAGES_PER_DAY;
 use zipnet_facts::variable::{MIN_PARTICIPANTS, ROUND_PERIOD};
 
 use super::arguments::{given_settings, subcommand};
@@ -8,7 +9,7 @@ use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
-use crate::tool::deployment::rules::traffic::{Group, MESSAGES, Rounds, requirements};
+use crate::tool::deployment::rules::traffic::{Group, Rounds, requirements};
 use crate::tool::descriptor::client_settings;
 use crate::tool::descriptor::create::{floor_arguments, set_floors};
 use crate::tool::parameters;
@@ -27,7 +28,7 @@ pub(crate) fn command() -> Command {
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let Deployment { next, overrides, report, .. } = deployment;
-    let former = requirements(next);
+    let (former_needs, former_rounds) = (requirements(next), Rounds::of(next));
     let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
     descriptor.params = parameters::edit(matches, &descriptor.params)?;
     set_floors(&mut descriptor, matches)?;
@@ -40,12 +41,15 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;
-    let (needs, has_period) = (requirements(next), next.settings.contains_key(ROUND_PERIOD));
-    if has_period || needs != former {
+
+    let needs = requirements(next);
+    let changes_rounds = Rounds::of(next) != former_rounds;
+    if changes_rounds || needs != former_needs {
         report.note(file::NAME, &needs);
     }
-    if has_period {
-        let megabytes = Group::of(next, MESSAGES).megabytes(Rounds::of(next));
+    // Without a shared period, each server has its own, so the traffic is unknown.
+    if changes_rounds && next.settings.contains_key(ROUND_PERIOD) {
+        let megabytes = Group::of(next, MESSAGES_PER_DAY).megabytes(Rounds::of(next));
         report.note(file::NAME, &format!("each client will transfer about {megabytes:.0} MB per day"));
     }
     Ok(())

@@ -1,11 +1,13 @@
 //! Estimates a client's traffic, its uplink and a message's delay, and sizes rounds for a daily budget.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use zipnet_core::layout::coded::{Code, PIECES_MAX, TAG_BYTES};
+use zipnet_core::layout::coded::Code;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, Policy, ROUND_PERIOD, SEND_DELAY};
+use zipnet_facts::deployment::{BUSY_HOURS, Load, send_delay_at};
+use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::Tuning;
 use zipnet_reports::words::counted_len;
@@ -33,24 +35,15 @@ const SENDING_SHARE: f64 = 0.6;
 /// An uplink is rounded up to a multiple of this.
 const UPLINK_STEP_KBIT_S: f64 = 16.0;
 
-/// The periods to choose from, in seconds. The first is the default.
-const PERIODS_S: [f64; 6] = [3.0, 5.0, 10.0, 15.0, 20.0, 30.0];
-/// The same for the coded layout. At 7.5 s, a send delay of 1 is spread as widely as the default of 3 at 3 s.
-const CODED_PERIODS_S: [f64; 7] = [3.0, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0];
+/// The periods from which a budget chooses, in seconds.
+const PERIODS_S: [f64; 7] = [3.0, 5.0, 7.5, 10.0, 15.0, 20.0, 30.0];
 
-/// The default number of messages per member and day.
-pub(crate) const MESSAGES: u16 = 5;
-
-/// A day's messages are assumed to fall within this many hours.
-const BUSY_HOURS: f64 = 8.0;
-/// The share of them that may collide.
+/// The share of messages that may collide in the slot layout.
 const COLLISIONS_MAX: f64 = 0.05;
-/// The share of those hours in which a client may have a message queued. With more, its messages wait for each other.
+/// The share of the busy hours in which a client may have a message queued. With more, its messages wait for each other.
 const QUEUED_MAX: f64 = 0.25;
 /// Messages come in bursts, as in a conversation, which fewer slots could not take.
 const SLOTS_MIN: u32 = 4;
-/// The share of a coded vector that a busy round's messages may fill on average, if all have the greatest length.
-const CODED_LOAD_MAX: f64 = 0.5;
 /// The mean number of messages in a busy coded round, which is half of what its directory can list.
 const CODED_MESSAGES_MAX: f64 = 64.0;
 
@@ -74,11 +67,7 @@ pub(crate) struct Rounds {
 
 impl Rounds {
     pub(crate) fn of(description: &Description) -> Self {
-        let period = description.settings.get(ROUND_PERIOD).and_then(|it| parse_duration(it));
-        Self {
-            params: description.descriptor.params,
-            period_s: period.map_or(PERIODS_S[0], |it| it.as_secs_f64()),
-        }
+        Self { params: description.descriptor.params, period_s: period(&description.settings).as_secs_f64() }
     }
 
     /// The kbit/s with which an envelope arrives within the default fold deadline. This peak rate does not depend on the
@@ -108,7 +97,7 @@ impl Group {
     }
 
     fn messages_per_busy_round(self, period_s: f64) -> f64 {
-        self.messages_per_day() * period_s / (BUSY_HOURS * 3_600.0)
+        self.messages_per_day() * period_s / (f64::from(BUSY_HOURS) * 3_600.0)
     }
 
     /// The megabytes that each client sends and receives per day, whether it writes or not.
@@ -129,8 +118,7 @@ impl Group {
     /// # Errors
     /// The smallest budget that would be enough, if any is.
     pub(crate) fn fit(self, base: RoundParams, budget: f64) -> Result<Rounds, Option<f64>> {
-        let periods_s: &[f64] = if base.code().is_some() { &CODED_PERIODS_S } else { &PERIODS_S };
-        let smallest = Vec::from_iter(periods_s.iter().filter_map(|period_s| self.smallest(base, *period_s)));
+        let smallest = Vec::from_iter(PERIODS_S.iter().filter_map(|period_s| self.smallest(base, *period_s)));
 
         let fits = |rounds: &Rounds| self.megabytes(*rounds) <= budget;
         let Some(first) = smallest.iter().copied().find(fits) else {
@@ -146,20 +134,19 @@ impl Group {
     fn smallest(self, base: RoundParams, period_s: f64) -> Option<Rounds> {
         let messages = self.messages_per_busy_round(period_s);
         let queued = messages / self.members as f64 * (self.send_delay + 1.0);
-        if queued > QUEUED_MAX {
+        let period = Duration::from_secs_f64(period_s);
+        // No period can spread a delay of 0.
+        let is_too_narrow = self.send_delay > 0.0 && self.send_delay < f64::from(send_delay_at(period));
+        if queued > QUEUED_MAX || is_too_narrow {
             return None;
         }
 
         let size = if base.code().is_some() {
-            // No period can spread a delay of 0.
-            let is_too_narrow =
-                self.send_delay > 0.0 && spread_s(self.send_delay, period_s) < default_spread_s();
-            if is_too_narrow || messages > CODED_MESSAGES_MAX {
+            if messages > CODED_MESSAGES_MAX {
                 return None;
             }
-            let longest = (base.payload_bytes() + TAG_BYTES) as f64;
-            let capacity = longest.max(messages * longest / CODED_LOAD_MAX);
-            (capacity / PIECES_MAX as f64).ceil() as u32
+            let messages_per_day = self.messages_per_day() as u64;
+            Load { messages_per_day, max_message_bytes: base.payload_bytes() }.least_row_bytes(period)
         } else {
             let slots = (messages / -(-COLLISIONS_MAX).ln_1p()).ceil();
             (slots as u32).max(SLOTS_MIN)
@@ -207,15 +194,26 @@ fn resized(base: RoundParams, size: u32) -> Option<RoundParams> {
     }
 }
 
-/// The standard deviation of the time for which a send delay holds a message back. The number of rounds is geometric.
-fn spread_s(send_delay: f64, period_s: f64) -> f64 {
-    (send_delay * (send_delay + 1.0)).sqrt() * period_s
+/// The round period of a description with these settings. Without one, servers are assumed to have their default.
+pub(crate) fn period(settings: &BTreeMap<&'static str, String>) -> Duration {
+    let unset = Variable::named(ROUND_PERIOD).and_then(Variable::default);
+    let text = settings.get(ROUND_PERIOD).map(String::as_str).or(unset);
+    text.and_then(parse_duration).expect("a description's period is valid, and so is the default")
 }
 
-/// The spread in a deployment with the default send delay and period.
-fn default_spread_s() -> f64 {
-    let rounds = Policy::of(SEND_DELAY).recommended.fixed().and_then(|it| it.parse().ok());
-    spread_s(rounds.expect("a new deployment has a send delay"), PERIODS_S[0])
+/// A warning if a shorter period leaves the send delay too little time to spread messages over.
+pub(crate) fn narrowed_delay(old: &Description, new: &Description) -> Option<String> {
+    let new_period = period(&new.settings);
+    let delay: u32 = new.settings.get(SEND_DELAY)?.parse().ok()?;
+    let needed = send_delay_at(new_period);
+
+    let is_narrowed = new_period < period(&old.settings) && (1..needed).contains(&delay);
+    is_narrowed.then(|| {
+        format!(
+            "at this shorter period, a send delay of {delay} hides less of when a message was written: set \
+             --send-delay {needed}"
+        )
+    })
 }
 
 /// What rounds need of the members, as a sentence without its full stop.
@@ -230,15 +228,19 @@ pub(crate) fn requirements(description: &Description) -> String {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_facts::deployment::MESSAGES_PER_DAY;
+
     use super::*;
 
     const CODED: RoundParams = RoundParams::coded(Code::DEFAULT);
 
     #[test]
-    fn a_coded_budget_never_narrows_the_spread_of_the_delay() {
+    fn a_budget_never_narrows_the_spread_of_the_delay() {
         for (send_delay, period_s) in [(1.0, 7.5), (2.0, 5.0), (3.0, 3.0), (10.0, 3.0)] {
-            let rounds = group(50, send_delay).fit(CODED, 10_000.0).unwrap();
-            assert_eq!(rounds, Rounds { params: CODED, period_s }, "{send_delay}");
+            for params in [CODED, RoundParams::DEFAULT] {
+                let rounds = group(50, send_delay).fit(params, 10_000.0).unwrap();
+                assert_eq!(rounds, Rounds { params, period_s }, "{send_delay}");
+            }
         }
     }
 
@@ -279,6 +281,12 @@ mod tests {
     }
 
     fn group(members: usize, send_delay: f64) -> Group {
-        Group { servers: 3, members, messages: MESSAGES, key_lifetime: Duration::from_secs(900), send_delay }
+        Group {
+            servers: 3,
+            members,
+            messages: MESSAGES_PER_DAY,
+            key_lifetime: Duration::from_secs(900),
+            send_delay,
+        }
     }
 }

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 
 use zipnet_core::signatures::descriptor::Declaration;
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::deployment::send_delay_at;
+use zipnet_facts::variable::SEND_DELAY;
 
 use super::agreement::is_stricter_for_clients;
 use super::risk::Risk;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::settings::SHARED;
+use crate::tool::deployment::rules::traffic::period;
 
 /// One change may admit this share of the members, and remove as many. It is that of the default `--max-absent`.
 const TURNOVER_DIVISOR: usize = 5;
@@ -86,8 +89,10 @@ pub(crate) fn large_turnover(accepted: &Description, received: &Description) -> 
 /// Where a folder's first description is weaker than the defaults, or could make a client stand out. There is nothing else to
 /// compare it with.
 pub(crate) fn unlike_defaults(description: &Description) -> Vec<String> {
+    let send_delay = send_delay_at(period(&description.settings)).to_string();
     let unusual = SHARED.iter().filter_map(|shared| {
-        let (value, default) = (description.settings.get(shared.variable).map(String::as_str), shared.recommended());
+        let value = description.settings.get(shared.variable).map(String::as_str);
+        let default = if shared.variable == SEND_DELAY { &send_delay } else { shared.recommended() };
         let setting = format!("{} is {}", shared.key(), value.unwrap_or("unset"));
         if shared.weakens(Some(default), value, description.size()) {
             Some(format!("{setting}, which is weaker than the default of {default}"))
