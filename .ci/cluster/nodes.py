@@ -63,7 +63,7 @@ class Cluster:
             *("docker", "run", "--rm", "--network=none", f"--volume={self.folder}:/out", self.images["server-1"]),
             *("zipnet", "init", "/out/deployment", "--instance=faults.test", f"--layout={layout}"),
             *(f"--servers={servers}", f"--aggregators={aggregators}", f"--clients={len(CLIENTS)}"),
-            f"--min-participants={FLOOR}",
+            *(f"--min-participants={FLOOR}", "--send-delay=3"),
         )
 
     def create_network(self) -> None:

@@ -8,7 +8,8 @@ from .instance import DAEMONS, Instance, Member, until
 from .site import Site
 
 SECONDS = 300
-GROUP = "--layout coded --metered 60 --send-delay 1"
+SLOTS = "--layout slots --round-period 3s"
+METERED = "--metered 60"
 
 
 def traffic(name: str, flags: str) -> str:
@@ -28,7 +29,7 @@ def traffic(name: str, flags: str) -> str:
     return f"{name}: a link over TCP after {linked:.1f} s, and {over_tcp / over_udp:.3f} times the bytes over UDP"
 
 
-def slow_path(name: str, round_trip: float, members: int, flags: str = "", fold_deadline: str = "") -> str:
+def slow_path(name: str, round_trip: float, members: int, flags: str, fold_deadline: str = "") -> str:
     instance = Instance(name, members, flags, fold_deadline)
     site = Site(blocks_udp=True, round_trip=round_trip, loss=0.01)
     everybody = [Member(instance, number + 1, site) for number in range(members)]
@@ -38,7 +39,7 @@ def slow_path(name: str, round_trip: float, members: int, flags: str = "", fold_
 
     first = len(instance.participants())
     ends = time.monotonic() + SECONDS - 30
-    landed = answer_at_once(everybody) if flags == GROUP else ""
+    landed = answer_at_once(everybody) if flags != SLOTS else ""
     time.sleep(max(0, ends - time.monotonic()))
 
     rounds = instance.participants()[first:]
@@ -60,12 +61,13 @@ def answer_at_once(members: list[Member]) -> str:
 
 
 ALL: list[Callable[[], str]] = [
-    partial(traffic, "default-vector", ""),
-    partial(traffic, "group-vector", GROUP),
-    partial(slow_path, "default-near", 0.6, 4),
-    partial(slow_path, "default-far", 1.5, 4),
-    partial(slow_path, "default-far-patient", 1.5, 4, fold_deadline="6s"),
-    partial(slow_path, "group-far-patient", 1.5, 12, GROUP, fold_deadline="6s"),
-    partial(slow_path, "default-far-4", 1.5, 4, fold_deadline="4s"),
-    partial(slow_path, "group-far-4", 1.5, 12, GROUP, fold_deadline="4s"),
+    partial(traffic, "slots-vector", SLOTS),
+    partial(traffic, "metered-vector", METERED),
+    partial(slow_path, "default-far", 1.5, 12, ""),
+    partial(slow_path, "slots-near", 0.6, 4, SLOTS),
+    partial(slow_path, "slots-far", 1.5, 4, SLOTS),
+    partial(slow_path, "slots-far-patient", 1.5, 4, SLOTS, fold_deadline="6s"),
+    partial(slow_path, "metered-far-patient", 1.5, 12, METERED, fold_deadline="6s"),
+    partial(slow_path, "slots-far-4", 1.5, 4, SLOTS, fold_deadline="4s"),
+    partial(slow_path, "metered-far-4", 1.5, 12, METERED, fold_deadline="4s"),
 ]

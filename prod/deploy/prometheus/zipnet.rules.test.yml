@@ -123,7 +123,7 @@ tests:
       # Another instance goes on.
       - {series: 'zipnet_round_stalled_seconds{instance_name="other",instance="d:9100"}', values: '18x20'}
     alert_rule_test:
-      # A round may take 18 s, and the alert waits another minute.
+      # A round may take 22.5 s, and the alert waits another minute.
       - {alertname: ZipnetRoundsStalled, eval_time: 1m15s, exp_alerts: []}
       - alertname: ZipnetRoundsStalled
         eval_time: 2m

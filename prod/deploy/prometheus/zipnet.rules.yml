@@ -8,10 +8,10 @@
 groups:
   - name: zipnet-numbers
     rules:
-      # How long a round may take: ZIPNET_ROUND_PERIOD and ZIPNET_ROUND_DEADLINE together, here their defaults of 3 s and 15 s.
-      # The one number to change if the servers are started with others.
+      # How long a round may take: ZIPNET_ROUND_PERIOD and ZIPNET_ROUND_DEADLINE together, here 7.5 s and 15 s, as in a new
+      # deployment. The one number to change if the servers are started with others.
       - record: zipnet:round_patience_seconds
-        expr: vector(18)
+        expr: vector(22.5)
 
       - record: zipnet:round_duration_seconds:p99
         expr: histogram_quantile(0.99, sum by (instance_name, le) (rate(zipnet_round_duration_seconds_bucket[10m])))
