@@ -23,9 +23,9 @@ QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|
 QUERY_SECONDS = 240
 # A routine step must take effect sooner.
 ROUTINE_QUERY_SECONDS = 90
-# Where the start page only sets up an instance for another page, it gets the same vector with a shorter period.
-BUDGET_FLAG = "--metered 60"
-SHORT_PERIOD_FLAGS = "--row-bytes 3 --round-period 1s"
+# Where the start page only sets up an instance for another page, it gets a shorter period.
+CREATE = "zipnet deployment create"
+SHORT_PERIOD_FLAGS = "--round-period 1s --send-delay 1"
 
 
 @dataclass
@@ -125,7 +125,7 @@ class Rehearsal:
             name = f"new{name}"
         host, text = await self._host(name), command.text
         if self.shortens_period:
-            text = text.replace(BUDGET_FLAG, SHORT_PERIOD_FLAGS)
+            text = text.replace(CREATE, f"{CREATE} {SHORT_PERIOD_FLAGS}")
         if is_second_instance:
             text = f"name={self.new_instance}; mkdir -p second; cd second\n{text}"
         deadline = time.monotonic() + (seconds if QUERY.match(command.text) else 0)
