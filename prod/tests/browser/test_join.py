@@ -96,7 +96,7 @@ class Join(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         OUT.mkdir(parents=True)
-        init("group", "--round-period", "1s")
+        init("group", "--round-period", "1s", "--send-delay", "1")
         playwright = sync_playwright().start()
         cls.addClassCleanup(playwright.stop)
         cls.browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), timeout=300_000)
@@ -284,12 +284,12 @@ class Join(unittest.TestCase):
             expect(box).to_have_attribute(name, value)
         box.press_sequentially("a draft")
         with page.expect_response("**/api/state/*"):
-            box.fill("ä" * 121)
-        expect(page.locator("#length")).to_have_text("Too long: 242 of 240 bytes")
+            box.fill("ä" * 513)
+        expect(page.locator("#length")).to_have_text("Too long: 1026 of 1024 bytes")
         self.assertEqual([it for it in requests if not re.fullmatch(r"GET /api/state/\d+", " ".join(it))], [])
         page.get_by_role("button", name="Send").click()
         expect(page.locator("#refusal")).to_have_text("The message is too long. Nothing was sent.")
-        expect(box).to_have_value("ä" * 121)
+        expect(box).to_have_value("ä" * 513)
 
     def check_other_origins(self, address):
         parts = urlsplit(address)
