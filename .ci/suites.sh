@@ -18,7 +18,6 @@ sweep_within() {
 stage_sweeps() {
   local sample=(--check-determinism 0.02)
   "$simulator" doctor
-  sweep short-recommended {,coded:}scenarios/runbooks --send-as-join --seed 0 "${sample[@]}"
   sweep short-runbooks scenarios/runbooks --seeds 2 "${sample[@]}"
   sweep_within regressions 40000 --seeds 8 "${sample[@]}"
   sweep short-coded-regressions coded:scenarios/regressions --seed 1 "${sample[@]}"
@@ -32,19 +31,16 @@ stage_sweeps() {
 first_seeds() { sweep first-seeds scenarios/{runbooks,faults,regressions} --seed 0 --check-determinism 0; }
 
 stage_runbooks() {
-  # `sweeps` has seed 0. What is made twice is also compared with a run in which no client writes.
-  sweep runbooks scenarios/runbooks --seeds 1..7 --check-determinism 0.2
-  sweep recommended {,coded:}scenarios/runbooks --send-as-join --seeds 1..3
-  sweep coded scenarios/runbooks --layout coded --seeds 3
-  sweep metered scenarios/runbooks scenarios/faults/metered-burst.toml --metered --send-as-join --seed 1
+  # `sweeps` has seeds 0 and 1. What is made twice is also compared with a run in which no client writes.
+  sweep runbooks scenarios/runbooks --seeds 2..7 --check-determinism 0.2
+  sweep slots scenarios/runbooks --layout slots --seeds 2
 }
 
-stage_steps() { sweep steps scenarios/runbooks --send-as-join --mutate --seeds 6 --check-determinism 0; }
+stage_steps() { sweep steps scenarios/runbooks --mutate --seeds 6 --check-determinism 0; }
 
 stage_releases() {
   local simulator=target/debug/zipnet-sim-releases
   sweep releases scenarios/runbooks --releases mixed --seeds 5
-  sweep releases-recommended {,coded:}scenarios/runbooks --releases mixed --recommended --seed 0
 }
 
 stage_faults() {

@@ -8,7 +8,7 @@ import sys
 import time
 from pathlib import Path
 
-from . import ROOT, Failure, effort, pages, pauses, scenarios, staging
+from . import ROOT, Failure, effort, pages, scenarios, staging
 from .execute import execute
 from .pages import Page
 
@@ -50,7 +50,6 @@ def main() -> int:
     parser.add_argument("--runbooks", type=Path, default=ROOT / "scenarios/runbooks", help="the scenarios")
     parser.add_argument("--jobs", type=int, default=4, help="how many pages run at a time (default: 4)")
     parser.add_argument("--default-timing", action="store_true", help="do not shorten rounds and gossip cycles")
-    parser.add_argument("--measure", action="store_true", help="only write the simulated pauses into the pages")
     options = parser.parse_args()
     for name in set(options.page) - set(pages.names()):
         parser.error(f"there is no page {name}")
@@ -58,11 +57,6 @@ def main() -> int:
     binaries = options.bin.resolve()
     if not (binaries / "zipnet").is_file():
         parser.error(f"{binaries} has no binaries: run `cargo build --workspace`, or set BIN")
-
-    if options.measure:
-        for page in chosen:
-            pauses.write(page, binaries / "zipnet-sim", options.runbooks)
-        return 0
 
     runbooks = scenarios.load(options.runbooks)
     problems = list(scenarios.orphans(runbooks, pages.names()))

@@ -1,7 +1,4 @@
-"""Checks that a page has the operator's actions of its scenarios, in their order.
-
-The pages describe a hardened deployment, so they are compared with the hardened variant of each scenario.
-"""
+"""Checks that a page has the operator's actions of its scenarios, in their order."""
 
 import re
 import tomllib
@@ -55,7 +52,7 @@ def load(folder: Path) -> list[Scenario]:
 
 def parse(file: str, text: str) -> Scenario:
     table = tomllib.loads(text)
-    steps = {step["id"]: list(_verbs(step.get("do", []))) for step in table["step"] if step.get("hardened", True)}
+    steps = {step["id"]: list(_verbs(step.get("do", []))) for step in table["step"]}
     return Scenario(file, table.get("runbook", ""), steps)
 
 

@@ -1,13 +1,12 @@
 """Shows that the checks fail for pages that are wrong. These tests start no node."""
 
 import asyncio
-import json
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
-from . import Failure, effort, output, pages, pauses, protections, rounds, scenarios
+from . import Failure, effort, output, pages, protections, rounds, scenarios
 from .hosts import Host
 from .layout import Layout, Network, reserve_network
 from .scenarios import Scenario
@@ -180,13 +179,3 @@ class Paths(unittest.TestCase):
     def test_a_path_is_redirected_only_once(self) -> None:
         layout = Layout("server1", Path("/tmp/h"), Path("/b"), Network("127.1.0"))
         self.assertEqual(layout.paths(layout.paths("/etc/a")), "/tmp/h/etc/a")
-
-
-class Pauses(unittest.TestCase):
-    def test_gaps_within_the_baseline_do_not_count(self) -> None:
-        def finalized(second: int) -> dict[str, object]:
-            return {"name": "round-finalized", "nanos": second * 10**9, "fields": {"log": "a", "round": second}}
-
-        step = {"kind": "note", "detail": "step stop", "nanos": 21 * 10**9}
-        events = [finalized(0), finalized(20), step, finalized(27), finalized(30)]
-        self.assertEqual(pauses.longest_gap(map(json.dumps, events)), 7)

@@ -145,8 +145,8 @@ class Choices(Quiet):
         self.assertEqual(suites.sweeps_of(file, self.folder), expected)
 
     def test_a_single_run_keeps_only_its_own_flags(self) -> None:
-        single = trial.single(shlex.split("a --seeds 3 --hardened --control --baseline b --layout coded"), run(2))
-        self.assertEqual(" ".join(single.arguments), "a --hardened --layout coded --seed 2 --check-determinism 0")
+        single = trial.single(shlex.split("a --seeds 3 --recommended --control --baseline b --layout coded"), run(2))
+        self.assertEqual(" ".join(single.arguments), "a --recommended --layout coded --seed 2 --check-determinism 0")
 
     def test_a_plan_says_whether_the_limit_cut_it(self) -> None:
         runs = {"a": [run(0, 1), run(1, 1), run(2)], "b": [run(0, 1, 2, 3), run(1, 1)], "c": [run(0, 2)]}

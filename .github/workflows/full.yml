@@ -63,7 +63,7 @@ jobs:
       - uses: actions/checkout@v7
       - run: rustup toolchain install
       - run: cargo build --locked --bins
-      - run: target/debug/zipnet-sim run scenarios/runbooks --recommended --seeds 2
+      - run: target/debug/zipnet-sim run scenarios/runbooks --seeds 2
       - run: target/debug/zipnet local --rounds 3 --period 1s
       - run: . .ci/tools.sh && cd "$RUNNER_TEMP" && check_page "$GITHUB_WORKSPACE/target/debug/zipnet"
       - run: cargo test --locked --workspace --lib --no-fail-fast

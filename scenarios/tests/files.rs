@@ -212,7 +212,7 @@ fn canaries_must_be_named() {
 
 #[test]
 fn the_schema_is_current() {
-    let path = root().join("schema/scenario.v1.json");
+    let path = root().join("schema/scenario.v2.json");
     let now = schema::text();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &now).expect("the schema can be written");
@@ -220,7 +220,7 @@ fn the_schema_is_current() {
     let stored = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         stored == now,
-        "schema/scenario.v1.json is old: UPDATE=1 cargo test --workspace the_schema rewrites it"
+        "schema/scenario.v2.json is old: UPDATE=1 cargo test --workspace the_schema rewrites it"
     );
 }
 

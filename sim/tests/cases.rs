@@ -70,7 +70,7 @@ fn summary_report_and_statement_list_what_is_waived_also_after_a_merge() {
         + "may_do_nothing = true\n[recommended]\nkeep = ['ZIPNET_SEND_DELAY', 'ZIPNET_MIN_SERVERS']";
     let here = Folder::temporary();
     here.write("clean.toml", ONE_STEP);
-    here.write("lax.toml", ONE_STEP.replace("[strict]", ""));
+    here.write("lax.toml", ONE_STEP.replace("[strict]", "[strict]\nmechanism = 'It tests rounds.'"));
     here.write("waiving.toml", waiving);
 
     let outputs = |command: &str| {
@@ -88,7 +88,7 @@ fn summary_report_and_statement_list_what_is_waived_also_after_a_merge() {
     assert_eq!(predicate["result"], "PASSED");
     assert_eq!(predicate["warnedTests"], serde_json::json!(["./lax.toml", "./waiving.toml"]));
     let annotations = |index: usize| &predicate["configuration"][index]["annotations"];
-    assert_eq!(not_covered(annotations(1)), ["not-strict: "]);
+    assert_eq!(not_covered(annotations(1)), ["mechanism: It tests rounds."]);
     let expected = [
         "weaker-setting: ZIPNET_SEND_DELAY=0",
         "may-do-nothing: rounds",

@@ -1,6 +1,8 @@
 //! A run records which of its actions, loops, checks and expectations had no effect, and why.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use zipnet_scenarios::words::{Leftover, Word as _};
+
 use crate::support::{Said, json_runs, scratch, simulator};
 
 const HEAD: &str = r#"
@@ -9,6 +11,7 @@ title = "Some steps do nothing"
 prose = "The test supplies the rest."
 [tuning]
 [strict]
+mechanism = "Only the steps matter."
 ends_stalled = "Only the steps matter."
 [hardened]
 [topology]
@@ -20,14 +23,16 @@ server_env = { ZIPNET_COMMITTEE_SECRET = "secret:old" }
 "#;
 
 /// Runs a table with one step on each line. Behind a `#` is what the result must say about a step without effect.
-/// Returns the output of the sweep, which must be inconclusive. A name such as `complete-x` sets `complete`.
+/// Returns the output of the sweep, which must be inconclusive.
 fn assert_effects(name: &str, topology: &str, table: &str, tables: &str) -> String {
     let rows = || table.trim().lines().enumerate();
     let steps: String = rows()
         .map(|(number, row)| format!("[[step]]\nid = 's{number}'\nsay = 's'\n{}\n", row.replace(';', "\n")))
         .collect();
     let path = scratch(&format!("effects-{name}")).join("scenario.toml");
-    let head = HEAD.replace("[strict]", &format!("[strict]\ncomplete = {}", name.starts_with("complete")));
+    let leaves = Leftover::ALL.iter().map(|(_, kind, _)| format!("{{ kind = '{kind}', optional = true }}"));
+    let head =
+        HEAD.replace("[strict]", &format!("[strict]\nleaves = [{}]", Vec::from_iter(leaves).join(", ")));
     std::fs::write(&path, format!("{head}{topology}\n{steps}{tables}")).unwrap();
     let flags = ["--seeds=1..1", "--check-determinism=0", "--format=json"];
     let said = Said::of(simulator().arg("run").arg(path).args(flags));
@@ -53,14 +58,14 @@ fn assert_effects(name: &str, topology: &str, table: &str, tables: &str) -> Stri
 }
 
 #[test]
-fn a_complete_scenario_withdraws_only_refusals_that_it_has_made() {
+fn a_scenario_withdraws_only_refusals_that_it_has_made() {
     let table = "
 until.rounds-finalized = { count = 1 }
 do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # client-1 was not refused
 do.refuse = { node = 'server-1', client = 'client-1' }
 do.refuse = { node = 'server-1', client = 'client-1', withdraw = true }
 do.refuse = { node = 'server-1', client = 'client-1', withdraw = true } # warning: client-1 was not refused";
-    assert_effects("complete-withdrawal", "", table, "");
+    assert_effects("withdrawal", "", table, "");
 }
 
 #[test]

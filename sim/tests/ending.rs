@@ -3,6 +3,8 @@
 
 use std::fs;
 
+use zipnet_scenarios::scenario::Schema;
+
 use crate::folder::Folder;
 use crate::support::{
     Said, has, has_all, json_runs, read_scenario, scratch, shipped, shipped_text, simulator,
@@ -30,6 +32,8 @@ say = "The last step."
 "#;
 
 const STOP_AGGREGATOR: &str = "do.stop = { node = 'aggregator-1' }\n";
+
+const MECHANISM: &str = "[strict]\nmechanism = 'It tests the cadence.'\n";
 
 /// Runs the scenario with this last step and these flags.
 fn run(name: &str, step: &str, flags: &[&str]) -> Said {
@@ -60,12 +64,11 @@ fn rounds_before_the_last_action_do_not_count() {
 }
 
 #[test]
-fn an_event_that_an_earlier_action_caused_is_a_warning_unless_the_scenario_is_strict() {
+fn an_event_that_an_earlier_action_caused_does_not_count() {
     let step = "do = [{ restart = { node = 'client-1' } }, { wait = { for = '5s' } }, \
                 { restart = { node = 'client-2' } }]\n\
                 until.log-event = { node = 'client-1', event = 'booting', within = '5s' }\n";
-    has(&run("early", step, &[]).exits(0).out, "warning: early-evidence: the log event booting came before");
-    has(&run("early", step, &["--strict"]).exits(6).out, "wait for it in a step of its own");
+    has(&run("early", step, &[]).exits(6).out, "wait for it in a step of its own");
 }
 
 #[test]
@@ -73,8 +76,7 @@ fn an_outcome_from_before_the_last_action_proves_nothing() {
     let step = "do = [{ publish = { node = 'client-1', payload = 'x' } }, { wait = { for = '10s' } }, \
                 { restart = { node = 'aggregator-1' } }]\n\
                 until.outcome = { node = 'client-1', equals = 'landed' }\n";
-    has(&run("outcome", step, &[]).exits(0).out, "warning: early-evidence: the outcome came before");
-    run("outcome", step, &["--strict"]).exits(3);
+    has(&run("outcome", step, &[]).exits(3).out, "the outcome came before");
 }
 
 #[test]
@@ -91,7 +93,6 @@ fn old_evidence_proves_nothing_in_the_next_step_or_on_a_selected_node() {
         ("next-state", format!("{crash}{NEXT}until.readiness = {{ node = 'server:all', ready = true }}\n")),
         ("selected", format!("{crash}until.readiness = {{ node = 'server:follower', ready = true }}\n")),
     ] {
-        has(&run(name, &steps, &[]).exits(0).out, "warning: early-evidence");
         run(name, &format!("{steps}[strict]\nleaves = ['stopped-node']\n"), &[]).exits(3);
     }
 }
@@ -108,16 +109,16 @@ fn an_unfinished_upgrade_is_left_behind() {
     let upgrade = |node| {
         format!("do = [{{ upgrade = {{ node = '{node}' }} }}, {{ restart = {{ node = '{node}' }} }}]\n")
     };
-    let said = run("half", &upgrade("server-2"), &["--strict"]).exits(6).out;
+    let said = run("half", &upgrade("server-2"), &[]).exits(6).out;
     has_all(
         &said,
         &[
             "differing-binaries: the binary differs: the upgrade on server-2;",
-            "name it in `leaves`",
+            "declare it: [strict] leaves = [ { kind = \"differing-binaries\", node = \"server-2\" }, ]",
             "half.toml:17",
         ],
     );
-    run("whole", &upgrade("server:all"), &["--strict"]).exits(0);
+    run("whole", &upgrade("server:all"), &[]).exits(0);
 }
 
 #[test]
@@ -126,18 +127,6 @@ fn a_stopped_server_keeps_its_vote() {
                 until.rounds-finalized = { count = 9, within = '1s' }\n[recommended]\nreplace = true\n";
     let said = run("vote", step, &[]).exits(6).out;
     has_all(&said, &["server-3 was never retired and still has a vote", "nodes, [recommended], build"]);
-}
-
-#[test]
-fn a_rolling_restart_must_wait() {
-    for (next, warns) in [("server-2", true), ("server:all", false)] {
-        let step = format!(
-            "do = [{{ restart = {{ node = 'server-3' }} }}, {{ stop = {{ node = '{next}' }} }}]\n\
-             [strict]\nends_stalled = 'A server is down.'\n"
-        );
-        let said = run("rolling", &step, &[]).exits(0).out;
-        assert_eq!(said.contains("early-restart: the step last"), warns, "{said}");
-    }
 }
 
 #[test]
@@ -173,11 +162,11 @@ fn half_done_changes_are_named() {
         "ZIPNET_CADENCE differs: 2 on client-1;",
         "a procedure is unfinished",
     ];
-    has_all(&run("half-done", step, &["--strict"]).exits(6).out, &mistakes);
+    has_all(&run("half-done", step, &[]).exits(6).out, &mistakes);
 }
 
-/// Runs these steps, one on each line, with two aggregators and a fourth client that is down. Returns the warnings.
-fn warnings_of(name: &str, steps: &str, tables: &str) -> String {
+/// Runs these steps, one on each line, with two aggregators and a fourth client that is down. Returns the failure, if any.
+fn failure_of(name: &str, steps: &str, tables: &str) -> String {
     let path = scratch("ending").join(name).with_extension("toml");
     let head =
         HEAD.replace("aggregators = 1\nclients = 3", "aggregators = 2\nclients = 4\ndown = 'client-4'");
@@ -185,8 +174,10 @@ fn warnings_of(name: &str, steps: &str, tables: &str) -> String {
     fs::write(&path, format!("{head}do = [{actions}]\n{tables}\n")).unwrap();
 
     let flags = ["--seed=0", "--check-determinism=0", "--format=json"];
-    let said = Said::of(simulator().arg("run").arg(path).args(flags)).exits(0);
-    json_runs(&said.out)[0].get("warnings").map_or_else(|| "{}".to_owned(), ToString::to_string)
+    let said = Said::of(simulator().arg("run").arg(path).args(flags));
+    let detail = json_runs(&said.out)[0]["failure"]["detail"].as_str().unwrap_or_default().to_owned();
+    said.exits(if detail.is_empty() { 0 } else { 6 });
+    detail
 }
 
 #[test]
@@ -227,12 +218,12 @@ fn an_edit_that_no_step_makes_is_named() {
             "had client-4 before any step admitted it",
         ),
     ] {
-        has(&warnings_of(name, &format!("{before}\n{after}"), tables), expected);
-        assert_eq!(warnings_of(name, &format!("{before}\n{edit}\n{after}"), tables), "{}", "{name}");
+        has(&failure_of(name, &format!("{before}\n{after}"), tables), expected);
+        assert_eq!(failure_of(name, &format!("{before}\n{edit}\n{after}"), tables), "", "{name}");
     }
 
     let too_late = format!("{renew}\nrestart = {{ node = 'server:all' }}\n{list}");
-    has(&warnings_of("too-late", &too_late, "[hardened]"), "needs the new identity of aggregator-1");
+    has(&failure_of("too-late", &too_late, "[hardened]"), "needs the new identity of aggregator-1");
 }
 
 #[test]
@@ -245,9 +236,9 @@ allow-clients = { node = ['server:all', 'aggregator:all'], clients = 'client:all
 restart = { node = ['server:all', 'aggregator:all', 'client-1', 'client-2', 'client-3'] }
 wait = { for = '10s' }
 stop = { node = 'aggregator-2' }";
-    let warnings = warnings_of("weaker", steps, "[hardened]\n[strict]");
+    let failure = failure_of("weaker", steps, "[hardened]");
     has_all(
-        &warnings,
+        &failure,
         &[
             "ZIPNET_CADENCE on client-1, client-2, client-3 was unset at the start, and is 2",
             "min_operators on server-1, server-2, server-3 and 4 more was 2 at the start, and is 1",
@@ -255,10 +246,10 @@ stop = { node = 'aggregator-2' }";
             "nor taken off the lists: aggregator-2",
         ],
     );
-    assert!(!warnings.contains("ZIPNET_KEY_LIFETIME"), "{warnings}");
+    assert!(!failure.contains("ZIPNET_KEY_LIFETIME on"), "{failure}");
 
-    let declared = "[hardened]\n[strict]\ncomplete = true\nleaves = ['weaker-setting', 'clients-pending', 'stopped-node']";
-    assert_eq!(warnings_of("weaker", steps, declared), "{}");
+    let declared = "[hardened]\n[strict]\nleaves = ['weaker-setting', 'clients-pending', 'stopped-node']";
+    assert_eq!(failure_of("weaker", steps, declared), "");
 }
 
 #[test]
@@ -267,10 +258,10 @@ fn roles_must_end_with_the_same_descriptor() {
         let steps = format!(
             "set-descriptor = {{ node = {nodes}, min_operators = 3 }}\nrestart = {{ node = {nodes} }}"
         );
-        warnings_of("descriptors", &steps, "[hardened]\n[strict]")
+        failure_of("descriptors", &steps, "[hardened]")
     };
     has(&change("['server:all', 'aggregator:all']"), "min_operators differs: 2 on client-1");
-    assert_eq!(change("['server:all', 'aggregator:all', 'client:all']"), "{}");
+    assert_eq!(change("['server:all', 'aggregator:all', 'client:all']"), "");
 }
 
 #[test]
@@ -293,38 +284,42 @@ fn a_missing_clean_up_is_named() {
         ),
     ] {
         let head = HEAD.replace("clients = 3", &format!("clients = 3\n{topology}"));
-        let warns = |actions: &str| {
+        let output = |actions: &str, code| {
             let here = Folder::temporary();
             here.write("a.toml", format!("{head}do = [{actions}]\n{table}\n"));
-            here.exits("run a.toml --seed 0 --check-determinism 0", 0).out.contains(kind)
+            here.exits("run a.toml --seed 0 --check-determinism 0", code).out
         };
-        assert!(warns(change), "{kind}");
-        assert!(!warns(&format!("{change}, {clean_up}")), "{kind}");
+        has(&output(change, 6), &format!("{kind}: "));
+        output(&format!("{change}, {clean_up}"), 0);
     }
 }
 
 #[test]
-fn an_omission_fails_only_a_complete_scenario() {
+fn only_a_test_of_one_mechanism_may_omit_something() {
     let step = "do = [{ set-env = { node = 'client:all', env = { ZIPNET_CADENCE = '2' } } }, \
-                { restart = { node = 'client:all' } }]\n[strict]\n";
-    has(&run("omission", step, &[]).exits(0).out, "warning: weaker-setting");
-    has(
-        &run("omission", &format!("{step}complete = true\n"), &[]).exits(6).out,
-        "weaker-setting: ZIPNET_CADENCE",
-    );
+                { restart = { node = 'client:all' } }]\n";
+    has(&run("omission", step, &[]).exits(6).out, "weaker-setting: ZIPNET_CADENCE");
+    has(&run("omission", &format!("{step}{MECHANISM}"), &[]).exits(0).out, "It tests the cadence.");
 }
 
 #[test]
-fn a_complete_procedure_may_remove_a_member_but_not_forget_one() {
+fn a_test_of_one_mechanism_must_keep_its_rounds_and_its_log() {
+    has(&run("dead", &format!("{STOP_AGGREGATOR}{MECHANISM}"), &[]).exits(6).out, "delivered no new message");
+
+    let wipe =
+        "do = [{ stop = { node = 'server:all' } }, { start = { node = 'server:all', state = 'empty' } }]\n";
+    has(&run("lost-log", &format!("{wipe}{MECHANISM}"), &[]).exits(6).out, "leaves = [\"lost-log\"]");
+    run("lost-log", &format!("{wipe}[strict]\nleaves = ['lost-log']\n"), &[]).exits(0);
+}
+
+#[test]
+fn a_procedure_may_remove_a_member_but_not_forget_one() {
     let head = HEAD.replace("clients = 3", "clients = 4\ndown = 'client-4'");
     let exits = |clients: &str, then: &str, code| {
         let list =
             format!("allow-clients = {{ node = ['server:all', 'aggregator:all'], clients = [{clients}] }}");
         let here = Folder::temporary();
-        here.write(
-            "a.toml",
-            format!("{head}do = [{{ {list} }}, {then}]\n[hardened]\n[strict]\ncomplete = true"),
-        );
+        here.write("a.toml", format!("{head}do = [{{ {list} }}, {then}]\n[hardened]\nexact_lists = true"));
         here.exits("run a.toml --seed 0 --check-determinism 0", code).out
     };
 
@@ -340,7 +335,7 @@ fn a_complete_procedure_may_remove_a_member_but_not_forget_one() {
 fn a_damaged_disk_needs_a_step_that_wipes_it() {
     let damage =
         "{ stop = { node = 'server-3' } }, { damage = { node = 'server-3', how = 'bit-rot', pages = 50 } }";
-    let start = "{ start = { node = 'server-3' } }, { wait = { for = '30s' } }]\n[strict]\ncomplete = true\n";
+    let start = "{ start = { node = 'server-3' } }, { wait = { for = '30s' } }]\n";
 
     has(&run("damaged", &format!("do = [{damage}, {start}"), &[]).exits(6).out, "no step set it aside");
     let wiped =
@@ -349,9 +344,11 @@ fn a_damaged_disk_needs_a_step_that_wipes_it() {
 }
 
 #[test]
-fn every_runbook_is_complete() {
+fn every_runbook_is_a_procedure_of_schema_2() {
     for path in zipnet_scenarios::list(&shipped("runbooks")).unwrap() {
-        assert!(read_scenario(&path).strict.as_ref().unwrap().complete, "{}", path.display());
+        let scenario = read_scenario(&path);
+        assert_eq!(scenario.schema, Schema::Two, "{}", path.display());
+        assert_eq!(scenario.end.mechanism, None, "{}", path.display());
     }
 }
 
@@ -360,7 +357,7 @@ fn a_retired_bootstrap_peer_must_be_replaced() {
     let step = "do = [{ set-env = { node = 'client:all', env = { ZIPNET_BOOTSTRAP = 'server-3' } } }, \
                 { retire = { node = 'server-3' } }, { stop = { node = 'server-3' } }, \
                 { set-env = { node = 'client-1', env = { ZIPNET_BOOTSTRAP = 'server-1' } } }]\n";
-    let said = run("bootstrap", step, &["--strict"]).exits(6).out;
+    let said = run("bootstrap", step, &[]).exits(6).out;
     has(&said, "ZIPNET_BOOTSTRAP on client-2, client-3 still names the retired server-3");
     assert!(!said.contains("not-restarted"), "{said}");
 }
@@ -387,10 +384,8 @@ fn lost_messages_and_the_cause_of_any_client_are_left_behind() {
     let path = scratch("ending").join("lost.toml");
     fs::write(&path, HEAD.replace("clients = 3", "clients = 9").replace("choices = []\n", "") + step)
         .unwrap();
-    let said = Said::of(simulator().arg("run").arg(path).args(["--seed=0", "--format=json"])).exits(0);
-    let warnings = &json_runs(&said.out)[0]["warnings"];
-    has_all(warnings["lost-messages"].as_str().unwrap(), &["none landed", "`expired-messages`"]);
-    has(warnings["cover-only"].as_str().unwrap(), "client-9");
+    let said = Said::of(simulator().arg("run").arg(path).arg("--seed=0")).exits(6);
+    has_all(&said.out, &["none landed", "`expired-messages`", "cover-only: client-9"]);
 }
 
 #[test]
@@ -430,38 +425,44 @@ fn a_lowered_floor_is_reported_and_a_cancelled_change_is_not() {
         format!("{{ set-env = {{ node = 'server:all', env = {{ ZIPNET_MIN_PARTICIPANTS = '{value}' }} }} }}")
     };
     let lowered = format!("do = [{}, {{ restart = {{ node = 'server:all' }} }}]\n", set(""));
-    has(&run("lowered", &lowered, &[]).exits(0).out, "warning: no-anonymity");
-    run("cancelled", &format!("do = [{}, {}]\n", set("3"), set("2")), &["--strict"]).exits(0);
+    has(&run("lowered", &lowered, &[]).exits(6).out, "no-anonymity: ");
+    run("cancelled", &format!("do = [{}, {}]\n", set("3"), set("2")), &[]).exits(0);
 }
 
 #[test]
-fn an_instance_that_ends_stalled_is_a_warning_unless_the_scenario_is_strict() {
-    let stalled = "the instance delivered no new message in the 2m after the procedure";
-    let warned = run("stalled", STOP_AGGREGATOR, &[]).exits(0);
-    has_all(&warned.out, &["warning: ends-healthy", stalled, "aggregator-1"]);
-    let failed = run("stalled", STOP_AGGREGATOR, &["--strict"]).exits(6);
-    has_all(&failed.out, &[stalled, "stopped and not started again: aggregator-1", "zipnet-sim run strict:"]);
-    has(&run("strict", &format!("{STOP_AGGREGATOR}[strict]\n"), &[]).exits(6).out, stalled);
+fn an_instance_that_ends_stalled_fails() {
+    let failed = run("stalled", STOP_AGGREGATOR, &[]).exits(6);
+    has_all(
+        &failed.out,
+        &[
+            "the instance delivered no new message in the 2m after the procedure",
+            "stopped and not started again: aggregator-1",
+            "ends_stalled = \"the reason\"",
+        ],
+    );
+}
+
+#[test]
+fn a_declared_stall_excuses_no_leftover() {
     let declared = format!("{STOP_AGGREGATOR}[strict]\nends_stalled = 'It is shut down.'\n");
-    assert!(!run("declared", &declared, &["--strict"]).exits(0).out.contains("warning"));
+    has(&run("declared", &declared, &[]).exits(6).out, "stopped-node: ");
+    run("declared", &format!("{declared}leaves = ['stopped-node']\n"), &[]).exits(0);
 }
 
 #[test]
-fn a_healthy_instance_shows_what_was_left_behind() {
+fn the_printed_entries_declare_what_was_left_behind() {
     let step = "do = [{ set-env = { node = 'server:all', env = { ZIPNET_ROUND_DEADLINE = '9s' } } }, \
                 { partition = { node = 'client-3' } }, { wait = { for = '20s' } }]\n";
-    let runs = json_runs(&run("left", step, &["--format=json"]).exits(0).out);
-    let warnings = runs[0]["warnings"].as_object().unwrap();
-    has(warnings["not-restarted"].as_str().unwrap(), "server-1, server-2, server-3");
-    has(warnings["partition"].as_str().unwrap(), "client-3");
-    assert!(!warnings.contains_key("ends-healthy"), "{warnings:?}");
-    assert!(runs[0]["lingered_s"].as_f64().unwrap() < 30.0, "a warning must not cost a long wait");
+    let runs = json_runs(&run("left", step, &["--format=json"]).exits(6).out);
+    let detail = runs[0]["failure"]["detail"].as_str().unwrap();
+    has_all(
+        detail,
+        &["not restarted after set-env: server-1, server-2, server-3", "partition: ", "causes = ["],
+    );
 
-    let leaves = format!("{step}[strict]\nleaves = ['not-restarted', 'partition']\n");
-    let causes = Vec::from_iter(warnings.keys().filter(|kind| !leaves.contains(kind.as_str())));
-    let lasting = run("lasting", &leaves, &[]).exits(6).out;
-    has_all(&lasting, &["nothing-left-behind", &format!("{}: client-3", causes[0])]);
-    run("all-declared", &format!("{leaves}causes = {causes:?}\n"), &[]).exits(0);
+    let (_, advice) = detail.split_once("declare it:\n").unwrap();
+    let entries = advice.lines().take_while(|line| !line.contains(" s  "));
+    run("all-declared", &format!("{step}{}", Vec::from_iter(entries).join("\n")), &[]).exits(0);
 }
 
 #[test]
@@ -474,28 +475,19 @@ fn the_final_checks_count_toward_no_limit_and_no_rate() {
         assert_eq!(checked["counts"][count], unchecked["counts"][count], "{count}");
     }
     let stalled = format!("{STOP_AGGREGATOR}[limits]\ntime_limit = '30s'\n");
-    has(&run("limited", &stalled, &[]).exits(0).out, "warning: ends-healthy");
-}
-
-#[test]
-fn every_shipped_scenario_is_strict() {
-    let suites =
-        ["runbooks", "misuse", "faults", "regressions", "canaries", "../.ci/large", "../.ci/delivery"];
-    for path in suites.iter().flat_map(|suite| zipnet_scenarios::list(&shipped(suite)).unwrap()) {
-        assert!(read_scenario(&path).strict.is_some(), "{} lacks `[strict]`", path.display());
-    }
+    has(&run("limited", &stalled, &[]).exits(6).out, "delivered no new message");
 }
 
 #[test]
 fn the_final_message_may_wait_behind_messages_that_all_collide() {
     // These take 50 rounds, and the final check would otherwise give up after 40.
     let backlog = "{ publish = { node = 'client:all', payload = 'queued' } }, ".repeat(50);
-    run("crowded", &format!("do = [{backlog}]\n[topology.params]\nnum_slots = 1\n"), &["--strict"]).exits(0);
+    run("crowded", &format!("do = [{backlog}]\n[topology.params]\nnum_slots = 1\n"), &[]).exits(0);
 }
 
 #[test]
 fn the_final_messages_do_not_collide_forever() {
-    run("one-slot", "do.wait = { for = '1s' }\n[topology.params]\nnum_slots = 1\n", &["--strict"]).exits(0);
+    run("one-slot", "do.wait = { for = '1s' }\n[topology.params]\nnum_slots = 1\n", &[]).exits(0);
 }
 
 #[test]
@@ -506,7 +498,8 @@ fn a_check_without_nodes_is_about_those_of_its_step_and_needs_one() {
     let refused = "do = [{ stop = { node = 'server-3' } }, \
                    { start = { node = 'server-3', state = 'empty', env = { ZIPNET_COMMITTEE_SECRET = 'secret:wrong' } } }, \
                    { wait = { for = '90s' } }]\ncheck.exit-code = { equals = 77 }\n";
-    run("expected-exit", refused, &[]).exits(0);
+    let runs = json_runs(&run("expected-exit", refused, &["--format=json"]).out);
+    assert_eq!(runs[0]["steps"][1]["outcome"], "done");
 }
 
 #[test]
@@ -519,7 +512,7 @@ fn a_wipe_replaces_a_faulty_disk() {
 
 #[test]
 fn a_full_disk_excuses_an_exit_only_on_request() {
-    for (may_exit, code) in [(true, 0), (false, 1)] {
+    for (may_exit, code) in [(true, 6), (false, 1)] {
         let step = format!(
             "do = [{{ disk = {{ node = 'server-3', state = 'full', may_exit = {may_exit} }} }}, \
              {{ restart = {{ node = 'server-3' }} }}, {{ wait = {{ for = '30s' }} }}]\n"
@@ -531,19 +524,19 @@ fn a_full_disk_excuses_an_exit_only_on_request() {
 #[test]
 fn messages_expire_by_default_only_if_sent_as_join() {
     let short = "[recommended]\nsend_as_join.within = '1s'";
-    for (flag, table, arguments, verb, outcome) in [
-        ("--recommended", "", "", "suspend", "landed"),
-        ("--send-as-join", "", "", "suspend", "dropped"),
-        ("--send-as-join", "[recommended]", "", "suspend", "dropped"),
-        ("--send-as-join", "", ", expires_at_suspension = false", "suspend", "landed"),
-        ("--send-as-join", short, "", "pause", "dropped"),
-        ("--send-as-join", short, ", deadline = '1h'", "pause", "landed"),
+    for (flags, table, arguments, verb, outcome) in [
+        (&[][..], "[recommended]", "", "suspend", "landed"),
+        (&["--recommended"], "", "", "suspend", "dropped"),
+        (&["--recommended"], "[recommended]", "", "suspend", "dropped"),
+        (&["--recommended"], "", ", expires_at_suspension = false", "suspend", "landed"),
+        (&[], short, "", "pause", "dropped"),
+        (&[], short, ", deadline = '1h'", "pause", "landed"),
     ] {
         let step = format!(
             "do = [{{ publish = {{ node = 'client-1', payload = 'hello'{arguments} }} }}, \
              {{ {verb} = {{ node = 'client-1', for = '3s' }} }}]\n\
              until.outcome = {{ node = 'client-1', equals = '{outcome}', within = '3m' }}\n{table}\n"
         );
-        run("send-as-join", &step, &[flag]).exits(0);
+        run("send-as-join", &step, flags).exits(0);
     }
 }

@@ -43,7 +43,7 @@ fn a_timeout_marks_the_node_whose_list_differs() {
   { wait = { for = "10s" } },
 ]
 until.rounds-finalized = { count = 3, within = "20s" }"#;
-    let said = first_lines(&Folder::new("lists", &[step]).exits(&format!("{RUN} --hardened"), 6).out);
+    let said = first_lines(&Folder::new("lists", &[&format!("{step}\n[hardened]")]).exits(RUN, 6).out);
     assert_says(&said, "* client allow-list client-1 (lacks client-2) server-2");
     assert_says(&said, "client allow-list client-1..2 server-1, server-3,");
     assert!(!said.contains("pins"), "{said}");

@@ -227,7 +227,7 @@ fn init_writes_a_scenario_that_passes_and_never_overwrites() {
     let next: Vec<_> = said.out.lines().filter_map(|line| line.strip_prefix("    zipnet-sim ")).collect();
     assert_eq!(next, ["check scenarios", "run scenarios --seeds 5"]);
     next.iter().for_each(|command| project.exits(command, 0).fits());
-    project.exits("run scenarios --metered --seed 0", 0);
+    project.exits("run scenarios --layout slots --seed 0", 0);
 
     let (scenario, workflow) = ("scenarios/restart-a-server.toml", ".github/workflows/zipnet-scenarios.yml");
     let spellings = format!("list scenarios ./{scenario} ../project/{scenario}");

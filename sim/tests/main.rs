@@ -17,6 +17,7 @@ mod links;
 mod live;
 mod markers;
 mod mutation;
+mod procedures;
 mod recommended;
 mod rules;
 mod small;

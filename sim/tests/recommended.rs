@@ -1,4 +1,4 @@
-//! The recommended configuration is what `zipnet deployment create` writes when a majority of the operators is required.
+//! A scenario of schema 2 gets what `zipnet deployment create` writes.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,12 +51,15 @@ fn archives_are_simulated_as_they_are_created() {
 }
 
 #[test]
-fn a_metered_group_is_simulated_as_the_start_procedure_creates_it() {
-    let flags = "--layout coded --metered 60 --send-delay 1";
-    assert!(include_str!("../../docs/procedures/start-an-instance.md").contains(flags));
-
-    for clients in [5, 12, 50] {
-        compare_with(&format!("servers = 3\naggregators = 1\nclients = {clients}"), "metered = {}", flags);
+fn the_keys_of_a_deployment_are_simulated_as_their_flags_create_it() {
+    let topology = "servers = 3\naggregators = 1\nclients = 5";
+    for (keys, flags) in [
+        ("[deployment]\nmin_operators = 2", "--min-operators 2"),
+        ("env.ZIPNET_ROUND_PERIOD = '3s'", "--round-period 3s"),
+        ("params.layout = 'slots'", "--layout slots"),
+        ("params.num_slots = 8", "--num-slots 8"),
+    ] {
+        compare_with(topology, keys, flags);
     }
 }
 
@@ -76,7 +79,7 @@ fn compare(topology: &str) {
     compare_with(topology, "", "");
 }
 
-/// `keys` are those of `[recommended]`, and `flags` those of the command.
+/// `keys` follow the topology, and `flags` those of the command.
 fn compare_with(topology: &str, keys: &str, flags: &str) {
     let cast = cast(topology, keys);
     let real = RealDeployment::create(&cast, flags);
@@ -90,8 +93,8 @@ fn compare_with(topology: &str, keys: &str, flags: &str) {
 
 fn cast(topology: &str, keys: &str) -> Cast {
     let text = format!(
-        "schema = 1\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n\
-         [topology]\n{topology}\n[recommended]\n{keys}"
+        "schema = 2\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n\
+         [topology]\n{topology}\n{keys}"
     );
     let scenario = zipnet_scenarios::read("", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
     Cast::new(&scenario, Random::new(1))
@@ -131,8 +134,7 @@ impl RealDeployment {
         let (archives, nodes): (Vec<_>, Vec<_>) = (0..cast.len()).partition(|node| cast.is_archive(*node));
         let requests = Vec::from_iter(nodes.iter().map(|node| real.request(cast, *node))).join(" ");
 
-        let majority = cast.of_role(0, Role::Server).count() / 2 + 1;
-        real.summary = real.run(&format!("create server-1 {requests} --min-operators {majority} {flags}"));
+        real.summary = real.run(&format!("create server-1 {requests} {flags}"));
         for archive in archives {
             let before = real.folders_in("server-1");
             real.run(&format!("add server-1 archive https://{}.invalid", cast.name(archive)));

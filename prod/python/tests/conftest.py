@@ -42,13 +42,13 @@ def local_instance(binaries: Path, folder: Path, *flags: str) -> Iterator[Path]:
 
 @pytest.fixture(scope="session")
 def descriptor(binaries: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
-    with local_instance(binaries, tmp_path_factory.mktemp("local")) as path:
+    with local_instance(binaries, tmp_path_factory.mktemp("local"), "--layout=slots") as path:
         yield path
 
 
 @pytest.fixture
 def coded_config(binaries: Path, tmp_path: Path) -> Iterator[zipnet.Config]:
-    with local_instance(binaries, tmp_path, "--layout=coded") as path:
+    with local_instance(binaries, tmp_path) as path:
         yield zipnet.Config.from_descriptor(path, connect_timeout=60)
 
 

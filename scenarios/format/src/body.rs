@@ -91,6 +91,14 @@ impl<'r, 'a, 't> Body<'r, 'a, 't> {
         absent
     }
 
+    /// Reports a key that may not be here, without offering it as a correction of other keys.
+    pub(crate) fn refuse(&mut self, name: &'static str, expected: &str) {
+        if let Some(key) = self.key(name) {
+            self.taken.push(name);
+            self.reader.error(Kind::UnknownKey, key.span(), expected, format!("`{name}`"));
+        }
+    }
+
     /// Reports every key that was not consumed.
     pub(crate) fn finish(self) {
         for key in self.table.keys() {

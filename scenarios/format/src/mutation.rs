@@ -98,7 +98,7 @@ fn mistakes_in(step: &Step, index: usize, outline: &Outline, running: &Running<'
 
 /// The indices of the actions that change something.
 fn changes(step: &Step) -> impl Iterator<Item = usize> {
-    (0..step.acts.len()).filter(|index| kind::is_change(&step.acts[*index].verb))
+    (0..step.acts.len()).filter(|index| step.acts[*index].verb.is_change())
 }
 
 /// A wait that no change follows is an assertion, and a run cannot fail for the lack of one.

@@ -1,10 +1,9 @@
-//! What a procedure can omit, and the names that `leaves` of `[strict]` takes.
+//! What a procedure can omit, and the names that `leaves` of `[end]` takes.
 
 use crate::words::{Leftover, Word};
 
-/// Something that a procedure has not done. It fails a scenario only with `complete = true` in `[strict]`.
+/// Something that a procedure has not done. A file that tests one mechanism need not declare it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Omission {
     /// The simulator has made an edit for the operator.
     MissingEdit,
@@ -65,9 +64,9 @@ impl Word for Omission {
 /// The kind of an entry of `leaves`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeavesKind {
-    /// One that every strict scenario must declare.
+    /// One that every scenario must declare.
     Leftover(Leftover),
-    /// One that a complete scenario must declare.
+    /// One that every procedure must declare.
     Omission(Omission),
 }
 

@@ -14,6 +14,9 @@ pub type RowBytes = Int<1, { ROW_BYTES_MAX as u64 }>;
 /// The range of `max_message_bytes` with the largest rows.
 pub type MessageBytes = Int<1, { longest_message(ROW_BYTES_MAX as u64) }>;
 
+/// In a deployment, each of these keys asks for the slot layout, as its flag does in `zipnet deployment create`.
+const SLOT_KEYS: [&str; 3] = ["num_slots", "slot_bytes", "tag_len"];
+
 const fn longest_message(row_bytes: u64) -> u64 {
     (PIECES_MAX as u64).saturating_mul(row_bytes).saturating_sub(TAG_BYTES as u64)
 }
@@ -92,14 +95,17 @@ impl Params {
 
     /// Reads `params` from the table of a deployment. `None` after an error.
     pub(crate) fn read(body: &mut Body<'_, '_, '_>) -> Option<Self> {
-        let Some(value) = body.value("params") else {
-            return Some(Self::DEFAULT);
-        };
+        let value = body.value("params");
+        let sizes_slots =
+            value.is_some_and(|table| SLOT_KEYS.iter().any(|key| table.get_ref().get(*key).is_some()));
+        let default = if body.reader.is_deployment && !sizes_slots { Layout::Coded } else { Layout::Slots };
+        let Some(value) = value else { return Some(Self { layout: default, ..Self::DEFAULT }) };
+
         let mut table = Body::of(body.reader, value, "a table of round parameters")?;
         let num_slots = table.take::<Int<1, 4096>>("num_slots", Some("64"));
         let slot_bytes = table.take::<Int<32, 65_536>>("slot_bytes", Some("256"));
         let tag_len = table.take::<Int<8, 31>>("tag_len", Some("16"));
-        let layout = table.take::<Layout>("layout", Some("'slots'"));
+        let layout = table.take::<Option<Layout>>("layout", None);
         let row_bytes = table.take::<Option<RowBytes>>("row_bytes", None);
         let max_message_bytes = table.take::<Option<MessageBytes>>("max_message_bytes", None);
         let limit_span = table.key_span("max_message_bytes");
@@ -108,7 +114,7 @@ impl Params {
             num_slots: num_slots?.get(),
             slot_bytes: slot_bytes?.get(),
             tag_len: tag_len?.get(),
-            layout: layout?,
+            layout: layout?.unwrap_or(default),
             row_bytes: row_bytes?.map(Int::get),
             max_message_bytes: max_message_bytes?.map(Int::get),
         };

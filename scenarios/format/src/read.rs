@@ -3,37 +3,39 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use toml::de::DeTable;
-use zipnet_core::wire::SERVERS_MAX;
 
 use crate::argument::text;
 use crate::body::{Argument as _, Body};
 use crate::choice::{Choice, EXAMPLE};
 use crate::diagnostic::{Diagnostic, Kind};
 use crate::floors::Floors;
+use crate::node::Role;
 use crate::reader::{Place, Reader};
 use crate::runbook::{FORMER_PAGE, RUNBOOKS};
 use crate::scenario::{
-    Amount, Canary, Control, Deployment, Expect, Expectation, FORMAT, Fault, Generated, Limits, Network,
-    Scenario, Step, StepId, Strict, Threshold, Workload,
+    Amount, Canary, Control, Deployment, End, Expect, Expectation, Fault, Generated, Limits, Network,
+    Scenario, Schema, Step, StepId, Threshold, Workload,
 };
 use crate::tuning::Tuning;
 use crate::value::{Int, Span};
-use crate::verbs::{Do, UNTIL_WITHIN, WorkloadDo, read_call};
+use crate::verbs::{Do, WorkloadDo, read_call};
 use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 
 mod deviations;
 mod effect;
 mod mutant;
-mod recommended;
 mod rehearsal;
+mod setup;
 mod step;
 mod tables;
 mod timeline;
 mod topology;
+mod version;
 
 pub use effect::can_take_effect;
+use setup::Setup;
 use step::condition_fits;
-use tables::{act, calls, each, id, one, one_or_defaults, sentence};
+use tables::{act, calls, each, id, one, one_or_defaults, optional_sentence, sentence};
 
 /// Reads a scenario, or returns all its errors in file order. Faults, deviations and selectors that cannot take effect are
 /// reported once the file has no other error.
@@ -64,7 +66,7 @@ pub fn read_recorded(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>
 
 fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let mut body = Body::new(reader, root, 0..0);
-    let schema = body.take::<Int<1, FORMAT>>("schema", None);
+    let schema = version::read(&mut body);
     let title = sentence(&mut body, "title");
     let prose = sentence(&mut body, "prose");
     let tags = body.take::<Option<Vec<String>>>("tags", None);
@@ -73,17 +75,11 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let choices = choices(&mut body);
     let limits = one_or_defaults(&mut body, "limits", limits);
     let mut deployments = topology::deployments(&mut body);
-    let recommended = one(&mut body, "recommended", recommended::Table::read);
-    if let Some(Some(table)) = &recommended {
-        table.size_rounds(deployments.as_deref_mut().unwrap_or_default());
-    }
-    let layout = one(&mut body, "override", |body| body.take("layout", None));
-    if let Some(Some(layout)) = layout {
-        deployments.iter_mut().flatten().for_each(|deployment| deployment.params.layout = layout);
+    let setup = Setup::read(&mut body, deployments.as_deref().unwrap_or_default());
+    if let Some(setup) = &setup {
+        setup.size_rounds(deployments.as_deref_mut().unwrap_or_default());
     }
     let runbook = runbook(&mut body, deployments.as_ref().and_then(|all| all.first()));
-    let hardened =
-        one(&mut body, "hardened", |body| hardened(body, deployments.as_deref().unwrap_or_default()));
     let network = one_or_defaults(&mut body, "network", network);
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
@@ -114,6 +110,10 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         .unwrap_or(u64::MAX);
     let workloads = each(&mut body, "workload", |body, place| workload(body, place, room));
     let faults = each(&mut body, "fault", fault);
+    let mild_faults = match body.reader.schema {
+        Schema::One => Some(false),
+        Schema::Two => body.take("mild_faults", Some("true")),
+    };
     let steps = step::steps(&mut body);
     if let Some(Some(_)) = generated {
         only_waits(&mut body, steps.as_deref().unwrap_or_default());
@@ -152,13 +152,12 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         let nodes = body.take("nodes", None);
         Some(Control { guard: guard?, nodes: nodes? })
     });
-    let strict = one(&mut body, "strict", strict);
+    let end_table = body.reader.schema.end_table();
+    let end = one(&mut body, end_table, end);
     let mutant = one(&mut body, "mutant", |body| body.take::<Int<0, { u64::MAX }>>("number", None));
     body.finish();
-    schema?;
-    let is_hardened = hardened.as_ref()?.is_some();
-    let (operators, floors, exact_lists) = hardened?.unwrap_or_default();
     let mut scenario = Scenario {
+        schema: schema?,
         mistake: None,
         title: title?,
         prose: prose?,
@@ -169,32 +168,45 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
         choices: choices?,
         limits: limits?,
         deployments: deployments?,
-        hardened: is_hardened,
+        hardened: false,
         recommended: None,
-        operators,
-        floors,
-        exact_lists,
-        layout: layout?,
+        operators: Vec::new(),
+        floors: Floors::default(),
+        exact_lists: false,
+        layout: None,
         network: network?,
         tuning: tuning?,
         generated: generated?,
         workloads: workloads?,
         faults: faults?,
+        mild_faults: mild_faults?,
         steps: steps?,
         expects: expects?,
         thresholds: thresholds?,
         canary: canary?,
         control: control?,
-        strict: strict?,
+        end: end?.unwrap_or_default(),
     };
-    if let Some(table) = recommended? {
-        table.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
-    }
+    scenario.exact_lists = is_complete(root) && admits_newcomer(&scenario);
+    setup?.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
     rehearsal::upgrade(&mut scenario);
     match mutant? {
         Some(number) => mutant::select(&scenario, number.get(), &mut Body::new(reader, root, 0..0)),
         None => Some(scenario),
     }
+}
+
+/// Whether `[strict]` has `complete = true`, which in schema 1 also decides the first allow-lists.
+fn is_complete(root: &DeTable<'_>) -> bool {
+    let complete = root.get("strict").and_then(|table| table.get_ref().get("complete"));
+    complete.and_then(|value| value.get_ref().as_bool()).unwrap_or(false)
+}
+
+fn admits_newcomer(scenario: &Scenario) -> bool {
+    let main = scenario.main();
+    let has_newcomer = (1..=main.clients).any(|number| !main.starts(Role::Client, number));
+    let mut actions = scenario.steps.iter().flat_map(|step| &step.acts);
+    has_newcomer && actions.any(|action| matches!(action.verb, Do::AllowClients { .. }))
 }
 
 /// Generated actions assume the initial topology, so the steps before them may only wait.
@@ -219,37 +231,8 @@ fn overruled(steps: &[Step]) -> BTreeMap<&'static str, Deviation> {
     deviations.flat_map(properties).collect()
 }
 
-/// Reads `operators`, the floors and `exact_lists`.
-fn hardened(body: &mut Body<'_, '_, '_>, deployments: &[Deployment]) -> Option<(Vec<u64>, Floors, bool)> {
-    let (counts, floors) = (operators(body, deployments), Floors::read(body));
-    let exact_lists = body.take("exact_lists", Some("false"));
-    let (counts, floors) = (counts?, floors?);
-    let initial = deployments.first()?.initial_servers().count() as u64;
-    let count = initial.saturating_sub(counts.iter().sum()).saturating_add(counts.len() as u64);
-    if let Some(floor) = floors.operators.map(Int::get).filter(|floor| *floor > count) {
-        let (span, expected) =
-            (body.value_span("min_operators"), format!("at most {count}, the number of operators"));
-        body.reader.error(Kind::ImpossibleTopology, span, expected, floor.to_string());
-    }
-    Some((counts, floors, exact_lists?))
-}
-
-/// Reads how many servers each of the first operators has.
-fn operators(body: &mut Body<'_, '_, '_>, deployments: &[Deployment]) -> Option<Vec<u64>> {
-    let counts = body.take::<Option<Vec<Int<1, { SERVERS_MAX as u64 }>>>>("operators", None)?;
-    let counts = Vec::from_iter(counts.into_iter().flatten().map(Int::get));
-    let named: u64 = counts.iter().sum();
-    let initial = deployments.first().map(|main| main.initial_servers().count());
-    if let Some(initial) = initial.filter(|initial| named > *initial as u64) {
-        let (span, expected) =
-            (body.value_span("operators"), format!("at most the {initial} initial servers"));
-        body.reader.error(Kind::ImpossibleTopology, span, expected, format!("{named} servers"));
-    }
-    Some(counts)
-}
-
 fn limits(body: &mut Body<'_, '_, '_>) -> Option<Limits> {
-    let time = body.take::<Span>("time_limit", Some("'10m'"));
+    let time = body.take::<Span>("time_limit", Some(version::default_time_limit(body.reader.schema)));
     let events = body.take::<Int<1, 1_000_000_000>>("max_events", Some("5000000"));
     let compute = body.take::<Span>("compute_limit", Some("'10s'"));
     if compute.is_some_and(|limit| limit.millis() < 1_000) {
@@ -259,22 +242,23 @@ fn limits(body: &mut Body<'_, '_, '_>) -> Option<Limits> {
     Some(Limits { time_limit: time?, max_events: events?.get(), compute_limit: compute? })
 }
 
-fn strict(body: &mut Body<'_, '_, '_>) -> Option<Strict> {
-    let ends_stalled = body.value("ends_stalled").map(|_| sentence(body, "ends_stalled"));
+fn end(body: &mut Body<'_, '_, '_>) -> Option<End> {
+    let mechanism = optional_sentence(body, "mechanism");
+    let ends_stalled = optional_sentence(body, "ends_stalled");
     let leaves = body.take::<Option<Vec<_>>>("leaves", None);
     let causes = body.take::<Option<Vec<_>>>("causes", None);
-    let complete = body.take("complete", Some("false"));
-    let ends_stalled = ends_stalled.map_or(Some(None), |reason| reason.map(Some))?;
-    let place = body.value("leaves").map(|value| body.reader.place(value.span().start));
-    let mut strict = Strict {
-        ends_stalled,
-        complete: complete?,
+    match body.reader.schema {
+        Schema::One => _ = body.take::<Option<bool>>("complete", None),
+        Schema::Two => body.refuse("complete", "no such key, because omissions always fail"),
+    }
+
+    Some(End {
+        mechanism: mechanism?,
+        ends_stalled: ends_stalled?,
+        leaves: leaves?.unwrap_or_default(),
+        place: body.value("leaves").map(|value| body.reader.place(value.span().start)),
         causes: causes?.unwrap_or_default(),
-        place,
-        ..Strict::default()
-    };
-    leaves?.into_iter().flatten().for_each(|leftover| strict.add(&leftover));
-    Some(strict)
+    })
 }
 
 fn runbook(body: &mut Body<'_, '_, '_>, main: Option<&Deployment>) -> Option<Option<String>> {
@@ -409,7 +393,7 @@ fn expect(body: &mut Body<'_, '_, '_>, place: Place) -> Option<Expect> {
             .map(|(_, property, ())| Expectation::Always(property)),
         (None, Some(value), None) => {
             let common = |body: &mut Body<'_, '_, '_>| {
-                let within = body.take::<Span>("within", Some(UNTIL_WITHIN));
+                let within = body.take::<Span>("within", Some(version::default_within(body.reader.schema)));
                 let after = body.take::<Option<StepId>>("after", None);
                 Some((within?, after?))
             };

@@ -8,6 +8,7 @@ use toml::de::DeValue;
 
 use crate::diagnostic::{Diagnostic, Kind, nearest};
 use crate::node::Role;
+use crate::scenario::Schema;
 
 /// The most alternatives that a message lists.
 pub(crate) const LISTED_MAX: usize = 24;
@@ -50,6 +51,10 @@ pub(crate) struct Reader<'t> {
     text: &'t str,
     /// Where each line begins.
     lines: Vec<usize>,
+    /// The version of the format.
+    pub(crate) schema: Schema,
+    /// Whether the defaults are those of a deployment, as in schema 2 without `open`.
+    pub(crate) is_deployment: bool,
     /// Per deployment; the main one has the empty name.
     pub(crate) sizes: BTreeMap<String, Sizes>,
     /// The steps' ids in the order of the file.
@@ -75,6 +80,8 @@ impl<'t> Reader<'t> {
             file,
             text,
             lines: [0].into_iter().chain(text.match_indices('\n').map(|(end, _)| end + 1)).collect(),
+            schema: Schema::Two,
+            is_deployment: false,
             sizes: BTreeMap::new(),
             steps: Vec::new(),
             faults: Vec::new(),

@@ -24,8 +24,6 @@ aggregators = 2
 clients = 4
 archives = ["client-4"]
 image = "v1"
-
-[hardened]
 "#;
 
 #[test]
@@ -79,8 +77,10 @@ fn the_examples_of_tables_are_valid() {
 fn assert_valid(example: &str) {
     let topology = if example.contains("[topology]") { "" } else { TOPOLOGY };
     let step = |id| format!("[[step]]\nid = '{id}'\nsay = 'Wait.'\ndo.wait.for = '1m'");
+    let schema = if example.contains("rounds-went-on") { "schema = 1" } else { "schema = 2" };
     let text = [
-        "schema = 1\ntitle = 'Example'\nprose = 'An example.'",
+        schema,
+        "title = 'Example'\nprose = 'An example.'",
         topology,
         "[[fault]]\nid = 'power-cut'\nsay = 'A server loses power.'",
         "do.crash = { target = 'server:any', mean_gap = '10s', down = '1s' }",

@@ -9,18 +9,15 @@ use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::tuning::Tuning;
 use crate::value::{Draw, Int, Share, Span};
 use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _, WorkloadDo};
-use crate::words::{Cause, Guard, Layout, Leftover, Metric, Property, Stat};
+use crate::words::{Guard, Layout, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
+pub use crate::end::{DeclaredLeftover, End};
 pub use crate::floors::{Floors, MinOperators, MinParticipants, MinServers};
-pub use crate::leaves::DeclaredLeftover;
 pub use crate::omission::{LeavesKind, Omission};
 pub use crate::params::Params;
 pub use crate::reader::Place;
-pub use crate::recommended::Recommended;
-
-/// The version of the format, `schema = 1`.
-pub const FORMAT: u64 = zipnet_facts::formats::SCENARIO.version as u64;
+pub use crate::recommended::{Profile, Recommended};
 
 /// An upper bound above any realistic bandwidth.
 pub(crate) const BANDWIDTH_KIB_MAX: u64 = 1_000_000_000;
@@ -31,6 +28,8 @@ pub(crate) const ACTIONS_MAX: u64 = 200;
 /// A procedure, the faults and workloads that run during it, and the expected results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
+    /// The version of the format, which decides the defaults.
+    pub schema: Schema,
     /// One line for lists.
     pub title: String,
     /// For the reader: what this is about and why it must hold.
@@ -74,6 +73,8 @@ pub struct Scenario {
     pub workloads: Vec<Workload>,
     /// The faults to inject during the procedure.
     pub faults: Vec<Fault>,
+    /// Whether a run without those gets mild ones.
+    pub mild_faults: bool,
     /// The procedure, in order.
     pub steps: Vec<Step>,
     /// The expected results.
@@ -84,27 +85,30 @@ pub struct Scenario {
     pub canary: Option<Canary>,
     /// The rule without which this scenario must fail.
     pub control: Option<Control>,
-    /// If set, a run fails for what would otherwise be a warning.
-    pub strict: Option<Strict>,
+    /// What the final checks accept.
+    pub end: End,
 }
 
-/// What a strict scenario declares about its end.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Strict {
-    /// Why the instance need not deliver a message at the end. With this, the end is not checked at all.
-    pub ends_stalled: Option<String>,
-    /// What the procedure may leave behind on any node.
-    pub leaves: Vec<Leftover>,
-    /// The entries of `leaves` that name nodes or are optional.
-    pub qualified_leaves: Vec<DeclaredLeftover>,
-    /// The entries of `leaves` that are omissions.
-    pub omissions: Vec<DeclaredLeftover<Omission>>,
-    /// Whether an omission is a failure, and not only a warning.
-    pub complete: bool,
-    /// Where `leaves` is written, if it has entries.
-    pub place: Option<Place>,
-    /// The stall causes that nodes may keep reporting.
-    pub causes: Vec<Cause>,
+/// A version of the format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Schema {
+    /// An open instance by default, whose steps follow each other at once.
+    One = 1,
+    /// A deployment by default. Pauses are bounded, the operator takes time, and faults come unasked.
+    Two = 2,
+}
+
+const _: () = assert!(Schema::Two as u32 == zipnet_facts::formats::SCENARIO.version as u32);
+
+impl Schema {
+    /// The name of the table that has a scenario's [`End`].
+    #[must_use]
+    pub const fn end_table(self) -> &'static str {
+        match self {
+            Self::One => "strict",
+            Self::Two => "end",
+        }
+    }
 }
 
 /// The limits that end a run if nothing else does.
@@ -367,6 +371,8 @@ pub struct Step {
     pub may_do_nothing: bool,
     /// Why the step belongs to the procedure, although no run may notice its omission.
     pub precaution: Option<String>,
+    /// The longest gap between rounds that it may cause, in place of the bound that follows from the round deadline.
+    pub max_pause: Option<Span>,
     /// The nodes that its `for_each`, and `:all` in its actions, leave out.
     pub except: Vec<NodeRef>,
     /// The actions, in order.
@@ -483,20 +489,11 @@ impl Resolved {
 }
 
 impl Scenario {
-    /// Whether `[strict]` has `complete = true`.
-    #[must_use]
-    pub fn is_complete(&self) -> bool {
-        self.strict.as_ref().is_some_and(|strict| strict.complete)
-    }
-
-    /// Whether allow-lists omit the nodes that join later. A complete procedure that admits a member needs that.
-    #[must_use]
-    pub fn has_exact_lists(&self) -> bool {
-        let main = &self.deployments[0];
-        let has_newcomer = (1..=main.clients).any(|number| !main.starts(Role::Client, number));
-        let mut actions = self.steps.iter().flat_map(|step| &step.acts);
-        let admits = actions.any(|action| matches!(action.verb, Do::AllowClients { .. }));
-        self.exact_lists || self.is_complete() && has_newcomer && admits
+    /// Makes every step declare a pause of any length, for a run whose faults the file has not planned for.
+    pub fn allow_any_pause(&mut self) {
+        if self.schema == Schema::Two {
+            self.steps.iter_mut().for_each(|step| step.max_pause = Some(Span::MAX));
+        }
     }
 
     /// Whether a step runs in the scenario's configuration.

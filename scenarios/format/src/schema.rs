@@ -15,13 +15,13 @@ use crate::node::Nodes;
 use crate::omission::LeavesKind;
 use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
-use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX};
+use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX, Schema};
 use crate::tuning;
 use crate::value::{Draw, Int, Span};
 use crate::verbs::{PlaceTable, Row, tables};
 use crate::words::{Cause, Guard, Layout, Metric, Property, Stat, Word};
 
-/// The schema as text, as it is checked in under `schema/scenario.v1.json`.
+/// The schema as text, as it is checked in under `schema/scenario.v2.json`.
 #[must_use]
 pub fn text() -> String {
     let mut text = serde_json::to_string_pretty(&schema()).expect("the schema is a JSON value");
@@ -62,7 +62,9 @@ fn schema() -> Json {
         "additionalProperties": false,
         "required": ["schema", "title", "prose", "topology", "step"],
         "properties": {
-            "schema": { "const": 1 },
+            "schema": { "const": Schema::Two as u8 },
+            "open": bool::shape().schema(),
+            "mild_faults": bool::shape().schema(),
             "title": sentence(),
             "prose": sentence(),
             "tags": { "type": "array", "items": { "type": "string" } },
@@ -77,20 +79,14 @@ fn schema() -> Json {
             ]),
             "topology": deployment(&[]),
             "instance": list(deployment(&[("name", json!({ "type": "string", "pattern": "^[a-z0-9]{1,16}$" }), true)])),
-            "hardened": object(&[
+            "deployment": object(&[
                 ("operators", Vec::<Int<1, { SERVERS_MAX as u64 }>>::shape().schema(), false),
                 ("min_operators", MinOperators::shape().schema(), false),
                 ("min_servers", MinServers::shape().schema(), false),
                 ("min_participants", MinParticipants::shape().schema(), false),
-                ("exact_lists", bool::shape().schema(), false),
-            ]),
-            "recommended": object(&[
                 ("keep", variable_names(), false),
-                ("replace", bool::shape().schema(), false),
-                ("send_as_join", object(&[("within", Span::shape().schema(), false)]), false),
-                ("metered", object(&[]), false),
             ]),
-            "override": object(&[("layout", Layout::shape().schema(), true)]),
+            "override": object(&[("layout", Layout::shape().schema(), false), ("deployed", object(&[]), false)]),
             "mutant": object(&[("number", integer(1, u64::MAX), true)]),
             "network": object(&[
                 ("latency", Shape::Latency.schema(), false),
@@ -126,7 +122,7 @@ fn schema() -> Json {
                     { "type": "array", "items": { "$ref": "#/$defs/node" }, "minItems": 1 },
                 ] }), false),
                 ("with", reference("id"), false),
-                ("hardened", bool::shape().schema(), false),
+                ("max_pause", Span::shape().schema(), false),
                 ("may_do_nothing", bool::shape().schema(), false),
                 ("precaution", sentence(), false),
                 ("except", nodes(), false),
@@ -152,8 +148,8 @@ fn schema() -> Json {
                 ("median_seeds", integer(1, 25), false),
             ]),
             "control": object(&[("guard", names::<Guard>(), true), ("nodes", nodes(), false)]),
-            "strict": object(&[
-                ("complete", bool::shape().schema(), false),
+            "end": object(&[
+                ("mechanism", sentence(), false),
                 ("ends_stalled", sentence(), false),
                 ("leaves", leftovers(), false),
                 ("causes", json!({ "type": "array", "items": names::<Cause>(), "minItems": 1 }), false),

@@ -136,6 +136,7 @@ macro_rules! verbs {
 }
 
 // These come after the macros that they use.
+mod action_kinds;
 mod actions;
 mod background;
 mod checks;
@@ -165,7 +166,7 @@ fn written(arguments: Vec<(&str, Option<String>)>) -> Vec<(String, String)> {
 }
 
 /// The default timeout of an `until`.
-pub const UNTIL_WITHIN: &str = "'60s'";
+pub const UNTIL_WITHIN: &str = "'3m'";
 
 /// The verbs that are valid in `do`, `until`, `check`, `always`, `eventually` and `sometimes`.
 #[must_use]

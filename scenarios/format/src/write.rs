@@ -6,7 +6,9 @@ use crate::argument::{StepId, quoted};
 use crate::body::Argument;
 use crate::env::{Env, write_setting};
 use crate::node::Nodes;
-use crate::scenario::{Amount, Deployment, Expectation, ForEach, Resolved, Scenario, Step};
+use crate::scenario::{
+    Amount, Deployment, Expectation, ForEach, Profile, Recommended, Resolved, Scenario, Schema, Step,
+};
 use crate::verbs::{Do, Verbs};
 use crate::words::Word as _;
 
@@ -102,7 +104,7 @@ impl Scenario {
 /// Serializes the whole scenario, including default values.
 fn written(scenario: &Scenario) -> String {
     let mut page = Page(String::new());
-    page.line("schema = 1");
+    page.line(&format!("schema = {}", scenario.schema as u8));
     page.key("title", scenario.title.write());
     page.key("prose", scenario.prose.write());
     if !scenario.tags.is_empty() {
@@ -111,6 +113,10 @@ fn written(scenario: &Scenario) -> String {
     page.key("runbook", scenario.runbook.write());
     page.key("judged_by", scenario.judged_by.write());
     page.key("seeds", (!scenario.seeds.is_empty()).then(|| format!("{:?}", scenario.seeds)));
+    if scenario.schema == Schema::Two {
+        page.key("open", (!scenario.hardened).write());
+        page.key("mild_faults", scenario.mild_faults.write());
+    }
     if let Some(choices) = &scenario.choices {
         let lines: String =
             choices.iter().map(|choice| format!("\n  {},", quoted(&choice.to_string()))).collect();
@@ -126,31 +132,7 @@ fn written(scenario: &Scenario) -> String {
         write_deployment(&mut page, deployment);
     }
 
-    if scenario.hardened {
-        page.table("[hardened]");
-        page.key("operators", (!scenario.operators.is_empty()).then(|| format!("{:?}", scenario.operators)));
-        page.key("min_operators", scenario.floors.operators.write());
-        page.key("min_servers", scenario.floors.servers.write());
-        page.key("min_participants", scenario.floors.participants.write());
-        page.key("exact_lists", scenario.exact_lists.then(|| "true".to_owned()));
-    }
-
-    if let Some(recommended) = &scenario.recommended {
-        page.table("[recommended]");
-        let keep = Vec::from_iter(recommended.keep.iter().map(ToString::to_string));
-        page.key("keep", keep.write().filter(|_| !keep.is_empty()));
-        page.key("replace", true.write());
-        page.key(
-            "send_as_join",
-            recommended.send_as_join.write().map(|time| format!("{{ within = {time} }}")),
-        );
-        page.key("metered", recommended.metered.then(|| "{}".to_owned()));
-    }
-
-    if scenario.layout.is_some() {
-        page.table("[override]");
-        page.key("layout", scenario.layout.write());
-    }
+    write_setup(&mut page, scenario);
 
     page.table("[network]");
     page.key("latency", scenario.network.latency.write());
@@ -228,20 +210,60 @@ fn written(scenario: &Scenario) -> String {
         page.line(&format!("guard = \"{}\"", control.guard.name()));
         page.key("nodes", control.nodes.write());
     }
-    if let Some(strict) = &scenario.strict {
-        page.table("[strict]");
-        page.key("complete", strict.complete.then_some(true).write());
-        page.key("ends_stalled", strict.ends_stalled.write());
-        page.key("leaves", Some(strict.declarations()).filter(|entries| !entries.is_empty()).write());
-        page.key("causes", strict.causes.write().filter(|_| !strict.causes.is_empty()));
-    }
+    let end = &scenario.end;
+    page.table(&format!("[{}]", scenario.schema.end_table()));
+    page.key("mechanism", end.mechanism.write());
+    page.key("ends_stalled", end.ends_stalled.write());
+    page.key("leaves", unless_empty(&end.leaves));
+    page.key("causes", unless_empty(&end.causes));
     page.0
 }
 
-fn during(page: &mut Page, steps: &[StepId]) {
-    if !steps.is_empty() {
-        page.key("during", steps.to_vec().write());
+fn write_setup(page: &mut Page, scenario: &Scenario) {
+    let is_schema_1 = scenario.schema == Schema::One;
+    if scenario.hardened {
+        page.table(if is_schema_1 { "[hardened]" } else { "[deployment]" });
+        page.key("operators", (!scenario.operators.is_empty()).then(|| format!("{:?}", scenario.operators)));
+        page.key("min_operators", scenario.floors.operators.write());
+        page.key("min_servers", scenario.floors.servers.write());
+        page.key("min_participants", scenario.floors.participants.write());
+        page.key("exact_lists", scenario.exact_lists.then(|| "true".to_owned()));
     }
+
+    match &scenario.recommended {
+        Some(recommended) if is_schema_1 => write_recommended(page, recommended),
+        Some(recommended) => page.key("keep", kept(recommended)),
+        None => {}
+    }
+
+    if scenario.layout.is_some() {
+        page.table("[override]");
+        page.key("layout", scenario.layout.write());
+    }
+    if scenario.is_as_created() && (is_schema_1 || scenario.replaces_any()) {
+        page.table("[override.deployed]");
+    }
+}
+
+fn write_recommended(page: &mut Page, recommended: &Recommended) {
+    page.table("[recommended]");
+    page.key("keep", kept(recommended));
+    page.key("replace", true.write());
+    page.key("send_as_join", recommended.send_as_join.write().map(|time| format!("{{ within = {time} }}")));
+    page.key("metered", (recommended.profile == Profile::Metered).then(|| "{}".to_owned()));
+}
+
+fn kept(recommended: &Recommended) -> Option<String> {
+    unless_empty(&Vec::from_iter(recommended.keep.iter().map(ToString::to_string)))
+}
+
+/// A list may be missing, but not empty.
+fn unless_empty<A: Argument>(list: &[A]) -> Option<String> {
+    if list.is_empty() { None } else { list.to_vec().write() }
+}
+
+fn during(page: &mut Page, steps: &[StepId]) {
+    page.key("during", unless_empty(steps));
 }
 
 /// A verb with its arguments, followed by those that every verb of its place has.
@@ -311,6 +333,7 @@ fn write_step(page: &mut Page, step: &Step) {
     page.key("hardened", step.hardened.write());
     page.key("may_do_nothing", step.may_do_nothing.then_some(true).write());
     page.key("precaution", step.precaution.write());
+    page.key("max_pause", step.max_pause.write());
     if !step.except.is_empty() {
         page.key("except", Nodes(step.except.clone()).write());
     }

@@ -28,9 +28,9 @@ mod disks;
 mod messages;
 mod misbehavior;
 mod network;
+pub(crate) mod planned_stops;
 mod platforms;
 mod retirement;
-pub(crate) mod rolling;
 mod settings;
 mod start;
 mod stop;
@@ -131,5 +131,6 @@ pub(crate) async fn act<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResul
 
 async fn wait<S: Site>(run: &mut Run<'_, S>, duration: core::time::Duration) -> StepResult<Effect> {
     run.wait(duration).await?;
+    planned_stops::note_wait(run);
     Ok(Effect::had_if(!duration.is_zero(), "it lasted no time").precautionary())
 }

@@ -79,6 +79,11 @@ impl<S: Site> Cluster<S> {
         self.running(home, Role::Server)
     }
 
+    /// Whether a deployment has ever finalized a round.
+    pub(crate) fn has_had_round(&self, home: usize) -> bool {
+        !self.observed.rounds().finalized_at(home).is_empty()
+    }
+
     /// The leader of a deployment. If several servers claim to lead, the one with the highest term.
     pub(crate) fn leader(&self, home: usize) -> Option<NodeId> {
         let leaders = self.running_servers(home).into_iter().filter(|server| self.node(*server).leads());

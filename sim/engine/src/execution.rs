@@ -16,7 +16,7 @@ use crate::run::Run;
 use crate::site::Site;
 use crate::site::cast::Hint;
 use crate::state::Phase;
-use crate::{final_checks, generate, procedure};
+use crate::{final_checks, founding, generate, procedure};
 
 mod result;
 
@@ -61,7 +61,9 @@ pub async fn carry_out<S: Site>(
 }
 
 async fn run_phases<S: Site>(run: &mut Run<'_, S>, lingers: bool) -> StepResult {
+    founding::draw_leaders(run);
     start_nodes(run)?;
+    founding::await_first_rounds(run).await?;
     procedure::run_steps(run).await?;
     run.cluster.site().note("procedure done");
     run.switch_faults()?;

@@ -11,7 +11,7 @@ use zipnet_scenarios_format::scenario::Expectation;
 
 #[cfg(test)]
 pub(crate) use self::causes::STALL_NOTES;
-pub(crate) use self::causes::{StallCauses, lasting_cause_candidates, main_cause};
+pub(crate) use self::causes::{StallCauses, lasting_cause_candidates};
 pub use self::repeats::fold_repeats;
 pub(crate) use self::timeline::{Past, Timeline};
 use crate::cluster::Cluster;
@@ -127,9 +127,14 @@ impl<'r, S: Site> Failures<'r, S> {
         self.at_line(self.progress.verb_line(), Verdict::Violated, node, detail)
     }
 
-    /// The current check has looked back, and found something that must not have happened. The text explains that time
-    /// instead of the present, and the failure's related event is where it began.
+    /// The current check has looked back, and found something that must not have happened.
     pub(crate) fn violated_earlier(&self, node: Option<NodeId>, summary: String, past: Past) -> EarlyEnd {
+        let finding = self.of_step(Verdict::Violated, node, summary).at_line(self.progress.verb_line());
+        self.looking_back(finding, past).into()
+    }
+
+    /// Adds a text that explains an earlier time instead of the present. The related event is where that time began.
+    pub(crate) fn looking_back(&self, finding: Finding, past: Past) -> Finding {
         let cast = self.cluster.cast();
         let causes = match past {
             Past::Event(_) => StallCauses::new(),
@@ -138,7 +143,7 @@ impl<'r, S: Site> Failures<'r, S> {
             }
         };
         let timeline = self.timeline.lines_around(cast, past);
-        let detail = summary + &self.leftovers() + &with_causes(cast, &timeline, causes);
+        let detail = finding.detail + &self.leftovers() + &with_causes(cast, &timeline, causes);
 
         let beginning = self.cluster.site().first_line_since(past.began()).map(|line| Related {
             event: line.event,
@@ -146,8 +151,7 @@ impl<'r, S: Site> Failures<'r, S> {
             node: cast.name(line.node).to_owned(),
             text: "the failure begins here".to_owned(),
         });
-        let finding = self.of_step(Verdict::Violated, node, detail).at_line(self.progress.verb_line());
-        Finding { events: Vec::from_iter(beginning), ..finding }.into()
+        Finding { detail, events: Vec::from_iter(beginning), ..finding }
     }
 
     /// The current verb could not do its work.

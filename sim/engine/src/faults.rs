@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::scenario::Fault;
 use zipnet_scenarios_format::verbs::FaultDo;
 use zipnet_scenarios_format::words::Aspect;
 use zipnet_sim_world::chance::{Chance, Occasion};
@@ -27,6 +28,10 @@ mod schedule;
 pub(crate) struct Faults {
     /// One for each fault of the scenario.
     schedules: Vec<Schedule>,
+    /// The mild fault that affects a node, if any. It is injected once, and not by its schedule.
+    mild: Option<Schedule>,
+    /// How often each kind of mild fault was injected.
+    mild_counts: BTreeMap<String, u64>,
     /// The partitions that steps have made.
     wires: Wires,
     /// When a fault with a limited number of injections last affected a node.
@@ -37,6 +42,8 @@ impl Faults {
     pub(crate) fn new(scenario: &Scenario, chance: &Chance, nodes: usize) -> Self {
         Self {
             schedules: scenario.faults.iter().map(|fault| Schedule::new(fault, chance)).collect(),
+            mild: None,
+            mild_counts: BTreeMap::new(),
             wires: Wires::new(scenario, nodes),
             last_transient: Time::default(),
         }
@@ -67,6 +74,46 @@ impl Faults {
     /// The same for each fault.
     pub(crate) fn counts(&self) -> BTreeMap<String, u64> {
         self.schedules.iter().map(|schedule| (schedule.fault().id.clone(), schedule.count())).collect()
+    }
+
+    pub(crate) const fn mild_counts(&self) -> &BTreeMap<String, u64> {
+        &self.mild_counts
+    }
+
+    pub(crate) const fn has_mild_injection(&self) -> bool {
+        self.mild.is_some()
+    }
+
+    /// Counts a mild fault, and injects its lasting part, if it has one.
+    pub(crate) fn inject_mild<S: Site>(
+        &mut self,
+        processes: &mut Processes<'_, S>,
+        name: &str,
+        fault: Option<Fault>,
+        node: NodeId,
+        occasion: &mut Occasion,
+    ) -> StepResult {
+        *self.mild_counts.entry(name.to_owned()).or_default() += 1;
+        let Some(fault) = fault else {
+            processes.record_fault(name, node);
+            return Ok(());
+        };
+
+        let schedule = self.mild.insert(Schedule::new(&fault, processes.progress().chance()));
+        inject_into(schedule, processes, node, occasion)?;
+        self.apply_to_network(processes.site());
+        Ok(())
+    }
+
+    /// Ends the mild fault, even if its time is not over.
+    pub(crate) fn end_mild<S: Site>(&mut self, processes: &mut Processes<'_, S>) -> StepResult {
+        let Some(mut schedule) = self.mild.take() else { return Ok(()) };
+        cut_power(&mut schedule, processes)?;
+        for injection in schedule.injections() {
+            injection.lift(processes)?;
+        }
+        self.apply_to_network(processes.site());
+        Ok(())
     }
 
     /// The paths that steps have cut, as (sender, receiver).
@@ -113,6 +160,13 @@ impl Faults {
     /// Lifts the faults that have expired, and injects those that are due.
     pub(crate) fn poll<S: Site>(&mut self, processes: &mut Processes<'_, S>) -> StepResult {
         let now = processes.cluster().now();
+        if let Some(mild) = &mut self.mild {
+            cut_power(mild, processes)?;
+            if mild.injections().iter().all(|injection| injection.ends <= now) {
+                self.end_mild(processes)?;
+            }
+        }
+
         let mut has_changed = false;
         for index in 0..self.schedules.len() {
             let schedule = &mut self.schedules[index];
@@ -165,18 +219,7 @@ impl Faults {
         candidates.retain(|node| self.can_target(index, *node));
         let Some(node) = pick(processes.cluster().cast(), occasion, &candidates) else { return Ok(()) };
 
-        let schedule = &mut self.schedules[index];
-        match injection::attempt(processes.site(), &schedule.fault().act, node, occasion) {
-            Attempt::Unsupported => {}
-            Attempt::Complete => record_injection(schedule, processes, node),
-            Attempt::Armed(injection) => schedule.add(injection),
-            Attempt::Lasting(injection) => {
-                record_injection(schedule, processes, node);
-                schedule.add(injection);
-                cut_power(schedule, processes)?;
-            }
-        }
-        Ok(())
+        inject_into(&mut self.schedules[index], processes, node, occasion)
     }
 
     /// A fault cannot target a node that it already affects, or that another fault has stopped.
@@ -199,8 +242,27 @@ impl Faults {
     }
 
     fn injections(&self) -> impl Iterator<Item = &Injection> {
-        self.schedules.iter().flat_map(Schedule::injections)
+        self.schedules.iter().chain(&self.mild).flat_map(Schedule::injections)
     }
+}
+
+fn inject_into<S: Site>(
+    schedule: &mut Schedule,
+    processes: &mut Processes<'_, S>,
+    node: NodeId,
+    occasion: &mut Occasion,
+) -> StepResult {
+    match injection::attempt(processes.site(), &schedule.fault().act, node, occasion) {
+        Attempt::Unsupported => {}
+        Attempt::Complete => record_injection(schedule, processes, node),
+        Attempt::Armed(injection) => schedule.add(injection),
+        Attempt::Lasting(injection) => {
+            record_injection(schedule, processes, node);
+            schedule.add(injection);
+            cut_power(schedule, processes)?;
+        }
+    }
+    Ok(())
 }
 
 fn record_injection<S: Site>(schedule: &mut Schedule, processes: &mut Processes<'_, S>, node: NodeId) {

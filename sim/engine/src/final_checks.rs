@@ -1,11 +1,12 @@
-//! The checks that end a run. They fail a strict scenario, and otherwise add warnings.
+//! The checks that end every run.
 //!
 //! 1. `delivery`: each instance delivers a new message.
-//! 2. `lasting_causes`: no node keeps reporting a stall cause.
-//! 3. [`leftovers`]: the procedure has left nothing behind. `declarations` applies the `leaves` of `[strict]` to that.
-//! 4. The procedure has omitted nothing, and no `lasting_notes` ask for action. This fails only a complete scenario.
+//! 2. `offers`: the nodes know which operators lack a change.
+//! 3. `lasting_causes`: no node keeps reporting a stall cause.
+//! 4. [`leftovers`]: the procedure has left nothing behind, and has lost no log.
+//! 5. The procedure has omitted nothing, and no `lasting_notes` ask for action. A test of one mechanism is exempt.
 //!
-//! The check of `offers` is about the nodes and not the procedure, so it fails any scenario.
+//! `declarations` applies the file's `[end]` to the findings, and writes the entries that would declare the others.
 
 use zipnet_reports_format::{Class, Verdict};
 use zipnet_scenarios_format::words::Word as _;
@@ -24,84 +25,65 @@ mod timeout;
 
 /// The name of the check for what a procedure leaves behind.
 pub const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
-const SENTENCE: &str = "The procedure leaves nothing behind that `[strict]` does not declare.";
+const SENTENCE: &str = "The procedure leaves and omits nothing but what its file declares.";
 
 pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
-    let is_wanted = run.site().begin_ending();
-    let declared = run.scenario().strict.clone().unwrap_or_default();
-    if !is_wanted || declared.ends_stalled.is_some() {
+    if !run.site().begin_ending() {
         return Ok(());
     }
     run.cluster.site().note("final checks");
+    let declared = &run.scenario().end;
+    let is_procedure = declared.mechanism.is_none();
 
-    // The check of delivery adds messages of its own.
-    let losses = delivery::losses(run.cluster.observed().totals(), &declared);
-    let delivers = delivery::check(run).await?;
-    if delivers {
+    // Without rounds, messages are lost, and nearly every node has a cause or a note.
+    let mut notes = Vec::new();
+    let mut causes = StallCauses::new();
+    if declared.ends_stalled.is_none() {
+        // The check of delivery adds messages of its own.
+        notes.extend(delivery::losses(run.cluster.observed().totals(), declared));
+        delivery::check(run).await?;
         offers::check(run).await?;
-    }
-    // Without rounds, nearly every node has a cause.
-    let causes = if delivers { lasting_causes::find(run, &declared).await? } else { StallCauses::new() };
-    let mut omissions = if delivers { lasting_notes::find(run, &declared).await? } else { Vec::new() };
-
-    let survey = Survey::new(&run.cluster, &run.progress, &run.machines);
-    omissions.extend(leftovers::omissions(&survey));
-    let mut notes = find_leftovers(run, &survey);
-    notes.extend(losses);
-
-    let cast = run.cluster.cast();
-    let all = Vec::from_iter(notes.iter().chain(&omissions));
-    declarations::note_items(cast, &declared, &all, &mut run.effects);
-    let mut notes = declarations::undeclared(cast, &declared, notes);
-    for omission in declarations::undeclared(cast, &declared, omissions) {
-        if declared.complete {
-            notes.push(omission);
-        } else {
-            run.caveats.warn(omission.kind.name(), omission.text);
+        causes = lasting_causes::find(run, declared).await?;
+        if is_procedure {
+            notes.extend(lasting_notes::find(run, declared).await?);
         }
     }
-    report(run, notes, &causes)
+
+    let survey = Survey::new(&run.cluster, &run.progress, &run.machines);
+    notes.splice(0..0, find_leftovers(run, &survey));
+    if is_procedure {
+        notes.extend(leftovers::omissions(&survey));
+    }
+
+    let cast = run.cluster.cast();
+    declarations::note_items(cast, declared, &notes, &mut run.effects);
+    let notes = declarations::undeclared(cast, declared, notes);
+    if notes.is_empty() && causes.is_empty() { Ok(()) } else { Err(failure(run, &notes, &causes).into()) }
 }
 
 fn find_leftovers<S: Site>(run: &Run<'_, S>, survey: &Survey<'_>) -> Vec<Note> {
     let mut notes = leftovers::unfinished(survey);
     notes.extend(leftovers::inconsistencies(survey));
+    notes.extend(leftovers::lost_logs(survey));
     notes.extend(leftovers::half_done_changes(survey));
     notes.extend(leftovers::open_partitions(survey, run.faults.partitions()));
     notes
 }
 
-fn report<S: Site>(run: &mut Run<'_, S>, notes: Vec<Note>, causes: &StallCauses) -> StepResult {
+fn failure<S: Site>(run: &Run<'_, S>, notes: &[Note], causes: &StallCauses) -> Finding {
     let cast = run.cluster.cast();
-    let mut keys = Vec::new();
-    if !notes.is_empty() {
-        keys.push("`leaves`");
-    }
-    if !causes.is_empty() {
-        keys.push("`causes`");
-    }
-
-    // Each finding is a kind and a text.
-    let mut findings = Vec::from_iter(notes.into_iter().map(|note| (note.kind.name(), note.text)));
+    let mut lines = Vec::from_iter(notes.iter().map(|note| format!("{}: {}", note.kind.name(), note.text)));
     for (name, cause) in causes {
-        findings.push((name, format!("{}: {}", cast.names(&cause.nodes), cast.with_names(&cause.text))));
+        lines.push(format!("{name}: {}: {}", cast.names(&cause.nodes), cast.with_names(&cause.text)));
     }
-    if findings.is_empty() || run.scenario().strict.is_none() {
-        for (kind, text) in findings {
-            run.caveats.warn(kind, text);
-        }
-        return Ok(());
-    }
+    let entries = declarations::entries(cast, notes, causes.keys().map(String::as_str));
+    let detail =
+        lines.join("\n") + &declarations::advice(run.scenario(), &entries) + &run.failures().timeline();
 
-    let mut lines = Vec::from_iter(findings.iter().map(|(kind, text)| format!("{kind}: {text}")));
-    lines.push(format!("note: if this is intended, name it in {} of `[strict]`", keys.join(" or ")));
-    let detail = lines.join("\n") + &run.failures().timeline();
-    let kinds = findings.iter().map(|(kind, _)| (*kind).to_owned()).collect();
+    let kinds = notes.iter().map(|note| note.kind.name()).chain(causes.keys().map(String::as_str));
+    let class = Class { causes: kinds.map(str::to_owned).collect(), ..Class::of(NOTHING_LEFT_BEHIND) };
 
     // The procedure is unfinished after its last step.
     let line = run.scenario().steps.last().map_or(1, |step| step.place.line);
-    let finding = Finding::new(Verdict::NotConverged, NOTHING_LEFT_BEHIND, SENTENCE, detail)
-        .at_line(line)
-        .of_class(Class { causes: kinds, ..Class::of(NOTHING_LEFT_BEHIND) });
-    Err(finding.into())
+    Finding::new(Verdict::NotConverged, NOTHING_LEFT_BEHIND, SENTENCE, detail).at_line(line).of_class(class)
 }

@@ -20,8 +20,8 @@ use litemap::LiteMap;
 use zipnet_facts::variable::REQUIRE_COUNTERSIGNATURES;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
-use zipnet_scenarios_format::scenario::{DeclaredLeftover, Omission, Place, Step, Strict};
-use zipnet_scenarios_format::words::{Leftover, Word as _};
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, End, Place, Schema, Step};
+use zipnet_scenarios_format::words::Leftover;
 use zipnet_sim_world::random::Random;
 
 use crate::swarm;
@@ -80,7 +80,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let Some(generated) = &scenario.generated else { return Cow::Borrowed(scenario) };
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
-    let mut whole = scenario.clone();
+    let mut whole = without_operator(scenario);
     if generated.recommended {
         recommended::draw(&mut whole, random.fork("recommended"));
     }
@@ -128,32 +128,45 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         committee.perhaps_roll_back(&mut whole);
     }
     whole.generated = None;
-    if let Some(strict) = &mut whole.strict {
-        // What is left depends on the actions drawn. They give nodes unequal and outdated lists on purpose.
-        let kinds = core::mem::take(&mut strict.leaves).into_iter();
-        let kinds = kinds.chain([Leftover::DifferingLists, Leftover::OutdatedList]);
-        for leftover in kinds.map(DeclaredLeftover::optional) {
-            // `Strict::allow` would also skip a kind that the file declares for only some nodes.
-            if !strict.qualified_leaves.contains(&leftover) {
-                strict.declare(leftover);
-            }
-        }
-        allow_omissions(strict);
-    }
+    declare_leftovers(&mut whole.end);
     let steps = committee.into_steps(&whole, generated.place);
+    if steps.iter().any(|step| step.id.starts_with(recovery::NEW_LOG)) {
+        whole.end.allow(Leftover::LostLog);
+    }
     whole.steps.extend(steps);
     Cow::Owned(whole)
 }
 
-/// A generated procedure tests the nodes. It makes only the edits that they need in a simulation, and may end with a
-/// weaker setting or without a standby.
-fn allow_omissions(strict: &mut Strict) {
-    strict.omissions = Omission::ALL.iter().map(|(kind, _, _)| DeclaredLeftover::optional(*kind)).collect();
-    let aggregators = Nodes(vec![NodeRef::new(Role::Aggregator, Which::All)]);
-    strict.declare(DeclaredLeftover {
-        node: Some(aggregators),
+/// Generated actions overlap and stop rounds on purpose, and the seed may choose settings that only schema 1 can state.
+fn without_operator(scenario: &Scenario) -> Scenario {
+    let mut whole = Scenario { schema: Schema::One, mild_faults: false, ..scenario.clone() };
+    whole.exact_lists |= scenario.schema == Schema::Two && scenario.hardened && has_spare_client(scenario);
+    whole.steps.iter_mut().for_each(|step| step.max_pause = None);
+    whole
+}
+
+fn has_spare_client(scenario: &Scenario) -> bool {
+    let main = scenario.main();
+    (1..=main.clients).any(|number| !main.starts(Role::Client, number))
+}
+
+/// What is left depends on the actions drawn. They give nodes unequal and outdated lists on purpose, make only the edits
+/// that nodes need in a simulation, and may end with a weaker setting or without a standby.
+fn declare_leftovers(end: &mut End) {
+    end.mechanism.get_or_insert_with(|| "Generated steps test the nodes, and are no procedure.".to_owned());
+    end.leaves.iter_mut().filter(|entry| entry.is_plain()).for_each(|entry| entry.optional = true);
+
+    // `End::allow` would skip a kind that the file declares for only some nodes.
+    let lists = [Leftover::DifferingLists, Leftover::OutdatedList].map(DeclaredLeftover::optional);
+    let aggregators = DeclaredLeftover {
+        node: Some(Nodes(vec![NodeRef::new(Role::Aggregator, Which::All)])),
         ..DeclaredLeftover::optional(Leftover::StoppedNode)
-    });
+    };
+    for entry in lists.into_iter().chain([aggregators]) {
+        if !end.leaves.contains(&entry) {
+            end.leaves.push(entry);
+        }
+    }
 }
 
 /// The operator actions that the model allows.
@@ -944,7 +957,7 @@ mod tests {
             "leaves = ['outdated-list', { kind = 'differing-lists', node = 'server-1' }, ",
         );
         let scenario = zipnet_scenarios_format::read("leftovers", &text).unwrap();
-        let declared = whole(&scenario, 0).strict.as_ref().unwrap().leftovers();
+        let declared = whole(&scenario, 0).end.leaves.clone();
 
         for kind in [Leftover::OutdatedList, Leftover::DifferingLists] {
             assert_eq!(declared.iter().filter(|it| **it == DeclaredLeftover::optional(kind)).count(), 1);

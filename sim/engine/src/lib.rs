@@ -8,13 +8,15 @@
 //! | module | job |
 //! | --- | --- |
 //! | `execution` | the phases of a run, and its result |
+//! | `founding` | the first leader and the first round of a deployment |
 //! | `final_checks` | the checks after the last step |
-//! | `procedure` | the steps in order, with their waits and checks |
+//! | `procedure` | the steps in order, with their waits and checks, the operator's delays and mild faults |
 //! | `actions` | one function for each verb of `do` |
 //! | `select` | the nodes that an argument names, after waiting for a leader if needed |
 //! | `run` | the parts of a run, and the polling loop |
 //! | `expectations` | `always`, `eventually` and `sometimes` |
 //! | `measurements` | counters, and the metrics that have a threshold |
+//! | `pauses` | the gaps between rounds, and their bound |
 //! | `resignations` | the operators without whom rounds went on |
 //! | `conditions` | whether a condition holds, and why not |
 //! | `queries` | the questions that conditions and checks share |
@@ -39,12 +41,14 @@ mod expectations;
 mod failure;
 mod faults;
 mod final_checks;
+mod founding;
 pub mod generate;
 #[cfg(test)]
 mod layers;
 mod leftovers;
 mod measurements;
 mod observed;
+mod pauses;
 mod procedure;
 mod processes;
 mod queries;

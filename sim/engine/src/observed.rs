@@ -229,6 +229,10 @@ impl ObservedState {
         self.nodes[node].lose_disk();
     }
 
+    pub(crate) fn record_migration(&mut self) {
+        self.rounds.record_migration();
+    }
+
     pub(crate) fn set_byzantine(&mut self, node: NodeId, is_byzantine: bool) {
         self.nodes[node].set_byzantine(is_byzantine);
     }

@@ -6,6 +6,8 @@ use zipnet_scenarios_format::verbs::Do;
 
 use self::checks::Checks;
 pub(crate) use self::checks::record_disk_histories;
+use self::early_waits::AlreadyMet;
+use self::mild_faults::MildFaults;
 use self::waits::LastAction;
 pub(crate) use self::waits::begin_eventually;
 use crate::cluster::MAIN;
@@ -19,17 +21,26 @@ use crate::{actions, select, workloads};
 
 mod checks;
 mod early_waits;
+mod mild_faults;
+mod operator;
 mod waits;
+
+/// Whether a step's waits held before its actions.
+enum EarlierWaits<'a> {
+    NotEvaluated,
+    Evaluated(Option<AlreadyMet<'a>>),
+}
 
 pub(crate) async fn run_steps<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let scenario = run.scenario();
     workloads::note_items(scenario, &mut run.effects);
 
     let mut checks = Checks::default();
+    let mut mild_faults = MildFaults::new(scenario);
     let mut index = 0;
     while let Some(step) = scenario.steps.get(index) {
         let Some(for_each) = &step.for_each else {
-            run_step(run, &mut checks, index).await?;
+            run_step(run, &mut checks, &mut mild_faults, index).await?;
             index += 1;
             continue;
         };
@@ -39,7 +50,7 @@ pub(crate) async fn run_steps<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         for node in begin_loop(run, for_each, &scenario.steps[index..end]) {
             run.progress.set_loop_node(Some(node));
             for index in index..end {
-                run_step(run, &mut checks, index).await?;
+                run_step(run, &mut checks, &mut mild_faults, index).await?;
             }
         }
         run.progress.set_loop_node(None);
@@ -70,11 +81,25 @@ fn begin_loop<S: Site>(run: &mut Run<'_, S>, for_each: &ForEach, body: &[Step]) 
     nodes
 }
 
-async fn run_step<S: Site>(run: &mut Run<'_, S>, checks: &mut Checks, index: usize) -> StepResult {
+async fn run_step<S: Site>(
+    run: &mut Run<'_, S>,
+    checks: &mut Checks,
+    mild_faults: &mut MildFaults,
+    index: usize,
+) -> StepResult {
     let step = &run.scenario().steps[index];
     if !run.scenario().executes(step) {
         return Ok(());
     }
+
+    // A wait is not pointless because the operator's delay has satisfied it.
+    let mut earlier = EarlierWaits::NotEvaluated;
+    if operator::takes_time_before(run, step) {
+        let mark = mark_after_reports(run)?;
+        earlier = EarlierWaits::Evaluated(early_waits::find_already_met(run, index, &mark).await);
+        operator::take_time(run).await?;
+    }
+    mild_faults.perhaps_inject(run, index).await?;
 
     let name = match run.progress.loop_node() {
         Some(node) => format!("{}[{}]", step.id, run.cluster.name(node)),
@@ -82,10 +107,11 @@ async fn run_step<S: Site>(run: &mut Run<'_, S>, checks: &mut Checks, index: usi
     };
     run.cluster.site().note(&format!("step {name}"));
     run.progress.begin_step(step, name, run.cluster.mark(), run.cluster.cast());
+    run.pauses.begin_step(step, run.cluster.now());
     run.expectations.sometimes.begin_step(&step.id, &run.cluster, &run.machines, &run.faults);
     run.switch_faults()?;
 
-    let result = run_parts(run, checks, index).await;
+    let result = run_parts(run, checks, index, earlier).await;
     let outcome = match &result {
         Ok(()) => StepOutcome::Done,
         Err(EarlyEnd::Failed(finding)) if finding.property() == step.id => StepOutcome::Failed,
@@ -97,47 +123,57 @@ async fn run_step<S: Site>(run: &mut Run<'_, S>, checks: &mut Checks, index: usi
     // A step may end without a poll after its last action.
     run.poll_situations();
     checks.remember_ids(run, step).await;
-    begin_eventually(run, Some(&step.id)).await
+    begin_eventually(run, Some(&step.id)).await?;
+    mild_faults.perhaps_recover(run, index).await
 }
 
-async fn run_parts<S: Site>(run: &mut Run<'_, S>, checks: &Checks, index: usize) -> StepResult {
+async fn run_parts<'a, S: Site>(
+    run: &mut Run<'a, S>,
+    checks: &Checks,
+    index: usize,
+    earlier: EarlierWaits<'a>,
+) -> StepResult {
     let step = &run.scenario().steps[index];
-    let last_action = run_actions(run, index).await?;
+    let last_action = run_actions(run, index, earlier).await?;
     let waits = waits::run_all(run, step, &last_action).await?;
     early_waits::check_outcomes(run, step, &waits);
     checks.run_all(run, step).await
 }
 
-async fn run_actions<S: Site>(run: &mut Run<'_, S>, step_index: usize) -> StepResult<LastAction> {
+async fn run_actions<'a, S: Site>(
+    run: &mut Run<'a, S>,
+    step_index: usize,
+    mut earlier: EarlierWaits<'a>,
+) -> StepResult<LastAction> {
     let step = &run.scenario().steps[step_index];
-    let first_change = step.acts.iter().position(|action| is_change(&action.verb)).unwrap_or(0);
+    let first_change = step.acts.iter().position(|action| !is_wait(&action.verb)).unwrap_or(0);
     let start = run.progress.step_start();
     let mut last = LastAction { began: start.clone(), ended: start.clone() };
 
-    let mut already_met = None;
     for (index, action) in step.acts.iter().enumerate() {
-        if is_change(&action.verb) && index > 0 {
+        if !is_wait(&action.verb) && index > 0 {
             last.began = mark_after_reports(run)?;
         }
-        if index == first_change {
-            already_met = early_waits::find_already_met(run, step_index, &last.began).await;
+        if index == first_change && matches!(earlier, EarlierWaits::NotEvaluated) {
+            earlier =
+                EarlierWaits::Evaluated(early_waits::find_already_met(run, step_index, &last.began).await);
         }
 
         run.progress.begin_verb(action.verb.verb(), action.place.line);
-        let effect = if is_change(&action.verb) {
-            run_change(run, &action.verb).await?
-        } else {
+        let effect = if is_wait(&action.verb) {
             actions::act(run, &action.verb).await?
+        } else {
+            run_change(run, &action.verb).await?
         };
         let item = item_of(step, &step.acts, index, |action| format!("do.{}", action.verb()));
         run.effects.record(run.cluster.cast(), step, item, effect);
 
-        if is_change(&action.verb) {
+        if !is_wait(&action.verb) {
             last.ended = mark_after_reports(run)?;
         }
     }
 
-    if let Some(already_met) = already_met {
+    if let EarlierWaits::Evaluated(Some(already_met)) = earlier {
         already_met.check_after_actions(run, step).await?;
     }
     Ok(last)
@@ -154,15 +190,21 @@ async fn run_change<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResult<Ef
     run.cluster.site().note(&format!("do {action}{iteration}"));
     run.timeline.record_action(run.cluster.now(), action, loop_node);
 
+    if action.is_change() {
+        run.pauses.begin_change();
+    }
     let effect = actions::act(run, action).await?;
+    if action.is_change() {
+        run.pauses.end_change(run.cluster.now());
+    }
     if let Effect::Missing(reason) | Effect::Needless(reason) = &effect {
         run.timeline.remark(&format!("no effect: {reason}"));
     }
     Ok(effect)
 }
 
-const fn is_change(action: &Do) -> bool {
-    !matches!(action, Do::Wait { .. })
+const fn is_wait(action: &Do) -> bool {
+    matches!(action, Do::Wait { .. })
 }
 
 /// A mark behind everything that the nodes have reported so far.

@@ -16,6 +16,7 @@ use crate::expectations::Expectations;
 use crate::failure::{Failures, Finding, StepResult, Timeline};
 use crate::faults::Faults;
 use crate::measurements::Measurements;
+use crate::pauses::Pauses;
 use crate::processes::Processes;
 use crate::resignations::Resignations;
 use crate::site::cast::NodeId;
@@ -35,6 +36,7 @@ pub(crate) struct Run<'a, S> {
     pub(crate) timeline: Timeline,
     pub(crate) caveats: Caveats,
     pub(crate) measurements: Measurements,
+    pub(crate) pauses: Pauses<'a>,
     pub(crate) resignations: Resignations,
     pub(crate) expectations: Expectations<'a>,
     workloads: Workloads,
@@ -51,6 +53,7 @@ impl<'a, S: Site> Run<'a, S> {
             timeline: Timeline::default(),
             caveats: Caveats::default(),
             measurements: Measurements::default(),
+            pauses: Pauses::new(site.cast()),
             resignations: Resignations::default(),
             expectations: Expectations::new(scenario),
             workloads: Workloads::new(chance),
@@ -118,6 +121,8 @@ impl<'a, S: Site> Run<'a, S> {
         let now = self.now();
         self.measurements.count_idle_time(&self.cluster);
         self.resignations.poll(&self.cluster, &self.machines);
+        self.finish_foundings();
+        self.check_pauses()?;
         self.check_limits(now)?;
 
         let (mut processes, faults) = self.processes_and_faults();
@@ -173,9 +178,28 @@ impl<'a, S: Site> Run<'a, S> {
         ActionEffects::new(&mut self.effects, &self.cluster, &self.progress, &self.machines)
     }
 
-    const fn processes_and_faults(&mut self) -> (Processes<'_, S>, &mut Faults) {
+    pub(crate) const fn processes_and_faults(&mut self) -> (Processes<'_, S>, &mut Faults) {
         let Self { cluster, machines, effects, timeline, progress, faults, .. } = self;
         (Processes::new(cluster, machines, effects, timeline, progress), faults)
+    }
+
+    /// Once a deployment has a round, every server has bootstrap peers, and none starts a log unless it is told to.
+    fn finish_foundings(&mut self) {
+        for home in 0..self.cluster.cast().deployments().len() {
+            if self.scenario().is_as_created() && self.cluster.has_had_round(home) {
+                self.cluster.cast_mut().set_log_starter(home, None);
+            }
+        }
+    }
+
+    fn check_pauses(&mut self) -> StepResult {
+        if self.faults.has_mild_injection() {
+            self.pauses.excuse_until(self.cluster.now());
+        }
+        match self.pauses.measure_closed_gaps(&self.cluster, &mut self.progress) {
+            Some(pause) => Err(pause.failure(&self.failures())),
+            None => Ok(()),
+        }
     }
 
     /// The final checks have no time limit, and as many events again as the procedure.

@@ -173,6 +173,7 @@ pub fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) ->
             hardened: None,
             may_do_nothing: true,
             precaution: None,
+            max_pause: last.max_pause,
             except: Vec::new(),
             acts: vec![wait],
             untils: Vec::new(),
@@ -205,6 +206,8 @@ pub(crate) fn anybody_may_end(whole: &Scenario, step: usize) -> bool {
 pub(crate) fn with_faults(whole: &Scenario, faults: Vec<Fault>, patience: u64) -> Scenario {
     // The file's recorded choices do not cover these faults, so the faults would never fire.
     let mut scenario = Scenario { faults, choices: None, thresholds: Vec::new(), ..whole.clone() };
+    scenario.mild_faults = false;
+    scenario.allow_any_pause();
     scenario.expects.retain(|expect| !matches!(expect.what, Expectation::Sometimes { .. }));
     for expect in &mut scenario.expects {
         if let Expectation::Eventually { within, .. } = &mut expect.what {

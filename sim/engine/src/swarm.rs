@@ -68,8 +68,8 @@ fn in_any_size(scenario: &Scenario, seed: u64) -> Scenario {
                 .map(|count| int((count.get() + u64::from(main.clients)).saturating_sub(before.into())));
         }
     }
-    if let Some(strict) = scenario.strict.as_mut().filter(|_| is_crowded) {
-        strict.allow(Leftover::LostMessages);
+    if is_crowded {
+        scenario.end.allow(Leftover::LostMessages);
     }
     scenario
 }
@@ -122,8 +122,8 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
     // Storms prolong a stall that the procedure causes itself, perhaps until all of the run's messages have expired.
     let mut untils = whole.steps.iter().flat_map(|step| &step.untils);
     let stalls = untils.any(|until| matches!(until.condition, Condition::Stalled { .. }));
-    if let Some(strict) = scenario.strict.as_mut().filter(|_| stalls) {
-        strict.allow(Leftover::ExpiredMessages);
+    if stalls {
+        scenario.end.allow(Leftover::ExpiredMessages);
     }
     scenario.steps.clear();
     for (place, step) in whole.steps.iter().enumerate() {
@@ -137,6 +137,7 @@ pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
         let healed = is_parted.then(|| healed(&mut step));
         scenario.steps.extend([step].into_iter().chain(healed));
     }
+    scenario.allow_any_pause();
     let faults = core::mem::take(&mut scenario.faults);
     scenario.faults = faults.into_iter().filter(|fault| can_take_effect(&scenario, fault)).collect();
     scenario
@@ -275,6 +276,7 @@ fn healed(storm: &mut Step) -> Step {
         hardened: storm.hardened,
         may_do_nothing: storm.may_do_nothing,
         precaution: None,
+        max_pause: storm.max_pause,
         except: Vec::new(),
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),
         acts: storm.untils.is_empty().then(|| wait(storm, 1_000)).into_iter().collect(),

@@ -91,7 +91,7 @@ fn no_output_replaces_an_input_or_another_output() {
     folder.write("b.jsonl", "");
     let before = ["a.toml", "r.jsonl"].map(|file| folder.read(file));
     for command in [
-        "run hardened:a.toml --results ./a.toml",
+        "run coded:a.toml --results ./a.toml",
         "run a.toml --baseline b.jsonl --results b.jsonl",
         "run a.toml --previous r.jsonl --report r.jsonl",
         "run a.toml --results new/x --junit new/../new/x",

@@ -29,7 +29,7 @@ fn a_folder_selects_its_scenarios_at_any_depth() {
     folder.write("s/canaries/planted.toml", shipped_text("canaries/chain-records.toml"));
     symlink("..", folder.0.join("s/ours/cycle")).unwrap();
     assert_eq!(listed(&folder, "s"), selected);
-    assert_eq!(listed(&folder, "s --hardened").len(), selected.len());
+    assert_eq!(listed(&folder, "s --layout coded").len(), selected.len());
     has(&folder.exits("list s", 0).err, "note: left out 1 file in s/canaries");
     assert_eq!(folder.exits("list s s/canaries", 0).err, "");
 }

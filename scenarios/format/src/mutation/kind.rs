@@ -30,61 +30,14 @@ impl StepKind {
         let publishes = has(|action| matches!(action, Do::Publish { .. }));
         let waits = !step.acts.is_empty() || !step.untils.is_empty();
 
-        if has(is_incident) {
+        if has(Do::is_incident) {
             Self::Incident
-        } else if has(is_change) {
+        } else if has(Do::is_change) {
             Self::Operation
         } else if waits && !publishes && is_between_changes {
             Self::Wait
         } else {
             Self::Assertion
         }
-    }
-}
-
-/// Whether an action changes the deployment.
-pub(super) const fn is_change(action: &Do) -> bool {
-    !matches!(action, Do::Wait { .. } | Do::Publish { .. })
-}
-
-const fn is_incident(action: &Do) -> bool {
-    match action {
-        Do::Crash { .. }
-        | Do::Pause { .. }
-        | Do::Suspend { .. }
-        | Do::Partition { .. }
-        | Do::Serve { .. }
-        | Do::Corrupt { .. }
-        | Do::DelaySignatures { .. }
-        | Do::Disk { .. }
-        | Do::Damage { .. }
-        | Do::Platform { .. }
-        | Do::RaiseBar { .. }
-        | Do::Revoke { .. }
-        | Do::SkipDays { .. }
-        | Do::Lie { .. } => true,
-        Do::Start { .. }
-        | Do::Stop { .. }
-        | Do::Restart { .. }
-        | Do::TryStart { .. }
-        | Do::Wait { .. }
-        | Do::SetEnv { .. }
-        | Do::Wipe { .. }
-        | Do::ChangeAddress { .. }
-        | Do::Retire { .. }
-        | Do::Suspect { .. }
-        | Do::Approve { .. }
-        | Do::Refuse { .. }
-        | Do::PublishStatement { .. }
-        | Do::SetDescriptor { .. }
-        | Do::EndLogs { .. }
-        | Do::AllowClients { .. }
-        | Do::AllowServers { .. }
-        | Do::Publish { .. }
-        | Do::TransferLeadership { .. }
-        | Do::Heal { .. }
-        | Do::Upgrade { .. }
-        | Do::Admit { .. }
-        | Do::FetchCollateral { .. } => false,
     }
 }

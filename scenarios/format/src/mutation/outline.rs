@@ -2,7 +2,7 @@
 
 use core::ops::Range;
 
-use super::kind::{StepKind, is_change};
+use super::kind::StepKind;
 use crate::Scenario;
 use crate::scenario::Step;
 
@@ -20,7 +20,7 @@ pub(super) struct Outline {
 impl Outline {
     pub(super) fn of(scenario: &Scenario) -> Self {
         let steps = &scenario.steps;
-        let has_change = |step: &Step| step.acts.iter().any(|action| is_change(&action.verb));
+        let has_change = |step: &Step| step.acts.iter().any(|action| action.verb.is_change());
         let is_executed_change =
             |index: &usize| scenario.executes(&steps[*index]) && has_change(&steps[*index]);
         let changes = Vec::from_iter((0..steps.len()).filter(is_executed_change));

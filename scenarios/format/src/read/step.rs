@@ -4,14 +4,15 @@ use core::slice;
 
 use zipnet_facts::Variable;
 
-use super::tables::{calls, each, id, placed, sentence};
+use super::tables::{calls, each, id, optional_sentence, placed, sentence};
+use super::version;
 use crate::body::{Argument as _, Body};
 use crate::diagnostic::Kind;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::reader::{Place, Reader, Value};
-use crate::scenario::{ForEach, Image, Step, StepId, Until};
+use crate::scenario::{ForEach, Image, Schema, Step, StepId, Until};
 use crate::value::{Int, Span};
-use crate::verbs::{Check, Condition, Do, UNTIL_WITHIN, read_call};
+use crate::verbs::{Check, Condition, Do, read_call};
 use crate::words::Plan;
 
 /// What is known about the steps read so far.
@@ -65,18 +66,20 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
         body.reader.each_unknown = body.reader.each.is_none() || with.is_none();
     }
 
-    let hardened = body.take::<Option<bool>>("hardened", None);
+    version::refuse_in_step(body);
+    let schema = body.reader.schema;
+    let hardened = if schema == Schema::One { body.take("hardened", None) } else { Some(None) };
+    let max_pause = if schema == Schema::Two { body.take("max_pause", None) } else { Some(None) };
     let may_do_nothing = body.take("may_do_nothing", Some("false"));
-    let precaution = match body.key("precaution") {
-        Some(_) => sentence(body, "precaution").map(Some),
-        None => Some(None),
-    };
+    let precaution = optional_sentence(body, "precaution");
     let except = except(body);
     let acts = placed(body, "do", "step.do", act_fits);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
         .map(|call| {
-            let bound = |body: &mut Body<'_, '_, '_>| body.take::<Span>("within", Some(UNTIL_WITHIN));
+            let bound = |body: &mut Body<'_, '_, '_>| {
+                body.take::<Span>("within", Some(version::default_within(schema)))
+            };
             let (place, condition, within) = read_call(body.reader, call, "step.until", bound)?;
             condition_fits(body.reader, call, &condition);
             Some(Until { place, condition, within })
@@ -98,6 +101,7 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
         hardened: hardened?,
         may_do_nothing: may_do_nothing?,
         precaution: precaution?,
+        max_pause: max_pause?,
         except: except?,
         acts: acts?,
         untils: untils?,
@@ -246,6 +250,11 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
                 && call.get_ref().get("plan").is_some_and(|plan| plan.get_ref().get("server").is_none()) =>
         {
             asks_for_nothing(reader, call, "`server`, the node that the change affects");
+        }
+        Check::RoundsWentOn { .. } if reader.schema == Schema::Two => {
+            let expected =
+                "`max_pause` in the step that causes the pause, because schema 2 bounds every pause";
+            reader.error(Kind::Unreachable, call.span(), expected, "`rounds-went-on`");
         }
         Check::ExitCode { .. }
         | Check::AnnouncedDeparture { .. }

@@ -20,6 +20,14 @@ pub(super) fn sentence(body: &mut Body<'_, '_, '_>, name: &'static str) -> Optio
     Some(text)
 }
 
+/// The same for a description that may be missing.
+pub(super) fn optional_sentence(body: &mut Body<'_, '_, '_>, name: &'static str) -> Option<Option<String>> {
+    match body.value(name) {
+        Some(_) => sentence(body, name).map(Some),
+        None => Some(None),
+    }
+}
+
 /// A table that may be missing.
 pub(super) fn one<T>(
     body: &mut Body<'_, '_, '_>,

@@ -36,9 +36,8 @@ verbs! {
             ///
             /// A list of nodes overrides their ZIPNET_BOOTSTRAP, and "none" unsets it. Either choice also applies to
             /// restarts, but not to a later `start`. With "default", a node uses the ZIPNET_BOOTSTRAP that the scenario
-            /// has set for it, or else `server-1` of its instance, unless it is that server or a hardened client. A
-            /// hardened client always dials the addresses in its descriptor. In the recommended configuration, all
-            /// initial servers take the place of `server-1`.
+            /// has set for it. Otherwise a deployment's servers and aggregators dial the initial servers, and its clients
+            /// always dial the addresses in their descriptor. In an open instance, all other nodes dial `server-1`.
             bootstrap: Bootstrap = "'default'",
         }
         /// Stops nodes with a signal and waits until they exit. They stay down until a step starts them.
@@ -236,7 +235,7 @@ verbs! {
             /// Whether to withdraw the refusal.
             withdraw: bool = "false",
         }
-        /// Publishes an operator's next statement, which lists its servers. It needs the hardened configuration.
+        /// Publishes an operator's next statement, which lists its servers. It needs a deployment.
         ///
         /// The statement also gives the current addresses of those servers and of the aggregators that `aggregators`
         /// selects. Without `except`, the step fails if no running server or aggregator accepts the statement, but the
@@ -263,7 +262,7 @@ verbs! {
             aggregators: Option<Nodes>,
         }
         /// Gives nodes a descriptor with the newest statements, for their next start. An omitted floor has its original
-        /// value. It needs the hardened configuration.
+        /// value. It needs a deployment.
         ///
         /// The descriptor's round parameters are those of the node's binary, which only `upgrade` changes.
         ///
@@ -285,8 +284,7 @@ verbs! {
             /// statement names only that server. If omitted, the original operators.
             operators: Option<Nodes>,
         }
-        /// Makes operators publish statements that tell readers where the earlier logs end. It needs the
-        /// hardened configuration.
+        /// Makes operators publish statements that tell readers where the earlier logs end. It needs a deployment.
         ///
         /// ```toml
         /// do.end-logs = { from = "client-4" }
@@ -344,7 +342,7 @@ verbs! {
             /// The most records that are affected.
             records: Draw<Int<1, 1000>> = "1",
         }
-        /// Replaces the allow-list of clients, without a restart. It needs the hardened configuration.
+        /// Replaces the allow-list of clients, without a restart. It needs a deployment.
         ///
         /// ```toml
         /// do.allow-clients = { node = ["server:all", "aggregator:all"], clients = ["client-1", "client-2"] }
@@ -360,7 +358,7 @@ verbs! {
             /// `clients` names them too.
             pending: Option<Nodes>,
         }
-        /// Replaces the allow-list of servers, without a restart. It needs the hardened configuration.
+        /// Replaces the allow-list of servers, without a restart. It needs a deployment.
         ///
         /// A voter that is left off the list keeps its vote.
         ///
@@ -372,8 +370,7 @@ verbs! {
             node: Nodes,
             /// The whole new list.
             ///
-            /// Unless `exact_lists` is set in `[hardened]`, the list also has the identity that each listed server
-            /// would get at its next start with `identity = "fresh"`.
+            /// It also has the identity that each listed server would get at its next start with `identity = "fresh"`.
             servers: Nodes,
         }
         /// Gives each of these clients a message to publish, and does not wait for its outcome.
@@ -389,7 +386,7 @@ verbs! {
             /// How long after this action the message expires.
             ///
             /// Its outcome is then "dropped" if it is still queued, and "unknown" if it is in a round that has no
-            /// result yet. If omitted, it has no deadline, unless `send_as_join` sets one.
+            /// result yet. If omitted, it is an hour in a deployment, and there is none in an open instance.
             deadline: Option<Draw<Span>>,
             /// How long after this action the message is withdrawn, with the same outcomes as at a deadline.
             withdraw_after: Option<Draw<Span>>,

@@ -321,7 +321,7 @@ verbs! {
         /// check.round-numbers-continue = {}
         /// ```
         RoundNumbersContinue = "round-numbers-continue" {}
-        /// Rounds were finalized without a long gap.
+        /// Rounds were finalized without a long gap. Only in schema 1, which has no `max_pause`.
         ///
         /// ```toml
         /// check.rounds-went-on = { since = "healthy", gap = "30s" }

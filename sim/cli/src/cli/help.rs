@@ -21,9 +21,7 @@ const BASIC_COMMANDS: &[&str] = &["run", "merge", "init", "check", "show", "expl
 
 /// The flags of `run` that only `--help` shows.
 const ADVANCED_FLAGS: &[&str] = &[
-    "send-as-join",
-    "metered",
-    "hardened",
+    "recommended",
     "layout",
     "releases",
     "event-budget",

@@ -29,32 +29,12 @@ pub(super) struct SelectFlags {
     /// unambiguous suffix of its name such as cold-start. The suite faults includes the canaries without their defects.
     #[arg(long, value_name = "NAME", num_args = 0..=1, default_missing_value = "runbooks")]
     builtin: Vec<String>,
-    /// Use what `zipnet deployment create` writes when a majority of the operators is required.
+    /// Run files of schema 1, and open instances, with what `zipnet deployment create` writes.
     ///
-    /// They replace weaker settings in a file's topology. Other commands take the PATH recommended:FILE.
+    /// That replaces weaker settings in their topologies. A file of schema 2 needs no flag. Other commands take the PATH
+    /// recommended:FILE.
     #[arg(long)]
     recommended: bool,
-    /// Like --recommended, and messages expire as those of `zipnet join` do.
-    ///
-    /// They expire after an hour, or at a suspension. Other commands take the PATH send-as-join:FILE.
-    #[arg(long)]
-    send_as_join: bool,
-    /// Like --recommended, with the small coded vector and the slower rounds that are recommended to a group.
-    ///
-    /// Other commands take the PATH metered:FILE.
-    #[arg(long)]
-    metered: bool,
-    /// Use only a descriptor, low floors, named aggregators and allow-lists.
-    ///
-    /// Other commands take the PATH hardened:FILE.
-    #[arg(long)]
-    hardened: bool,
-    /// Fail unfinished procedures and useless steps, as a `[strict]` table in the file does.
-    ///
-    /// Each run must then end with a delivered message, and leave nothing behind. Omissions fail only with
-    /// `complete = true` in that table. Other commands take the PATH strict:FILE.
-    #[arg(long)]
-    strict: bool,
     /// Use this layout instead of that of the files.
     ///
     /// Other commands take the PATH coded:FILE or slots:FILE.
@@ -144,15 +124,10 @@ pub(super) fn select(flags: &SelectFlags) -> Result<Vec<Selected>, Exit> {
         }
     }
     let variant = Variant {
-        strict: flags.strict,
         recommended: flags.recommended,
-        send_as_join: flags.send_as_join,
-        metered: flags.metered,
-        hardened: flags.hardened,
         layout: flags.layout,
-        no_defect: false,
         releases: flags.releases,
-        mutant: None,
+        ..Variant::default()
     };
     paths.iter_mut().for_each(|path| *path = variant.path(path));
     if let Some(reason) = paths.iter().find_map(|path| releases::of(path).err()) {

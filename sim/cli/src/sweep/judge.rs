@@ -92,11 +92,10 @@ fn judge_runs(task: &Task, cut: Option<&str>) -> Judgement {
         findings.extend(thresholds.iter().filter_map(|measured| exceeded(measured, task.is_shard)));
         findings.extend(changed(&task.before, &results));
     }
-    let is_required = task.requires_effect && results.iter().any(|result| result.strict);
     let items =
         if unfinished || task.failed_seeds().next().is_some() { Items::default() } else { items(task) };
     let (required, without_effect): (Vec<_>, _) =
-        items.without_effect().cloned().partition(|item| is_required && !item.precautionary);
+        items.without_effect().cloned().partition(|item| task.requires_effect && !item.precautionary);
     findings.extend(required.iter().map(|item| ineffective(item, results.len())));
     if task.until_saturated && !unfinished {
         findings.extend(unsaturated(&results));
@@ -509,25 +508,24 @@ mod tests {
     }
 
     #[test]
-    fn an_item_without_effect_fails_only_a_whole_strict_sweep() {
-        let judged = |options: &Options, strict, precautionary, effective_seed| {
+    fn an_item_without_effect_fails_only_a_whole_sweep() {
+        let judged = |options: &Options, precautionary, effective_seed| {
             let judgement = drive(plain(), options, |job| {
                 let why_not = (job.seed != effective_seed).then(|| "it was running".to_owned());
                 let item = Item { precautionary, ..Item::new("step", "do.start", 9, why_not) };
-                RunResult { strict, items: Items::from_iter([item]), ..result(job.seed, Verdict::Held) }
+                RunResult { items: Items::from_iter([item]), ..result(job.seed, Verdict::Held) }
             });
             (judgement.exit, judgement.without_effect.len())
         };
         let (warned, never) = ((Exit::Held, 1), u64::MAX);
-        assert_eq!(judged(&options(), true, false, never), (Exit::Inconclusive, 0));
-        assert_eq!(judged(&options(), false, false, never), warned);
-        assert_eq!(judged(&options(), true, true, never), warned);
+        assert_eq!(judged(&options(), false, never), (Exit::Inconclusive, 0));
+        assert_eq!(judged(&options(), true, never), warned);
         for whole in [options(), Options { event_budget: Some(1), ..options() }] {
-            assert_eq!(judged(&whole, true, false, 7), (Exit::Held, 0));
+            assert_eq!(judged(&whole, false, 7), (Exit::Held, 0));
         }
         let shard = Options { shard: Shard { index: 0, count: 2 }, ..options() };
         for part in [shard, Options { seeds: Choice::One(3), ..options() }] {
-            assert_eq!(judged(&part, true, false, 7), warned);
+            assert_eq!(judged(&part, false, 7), warned);
         }
     }
 

@@ -4,7 +4,7 @@
 //! improves its result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use zipnet_reports::{Exit, Finding, Mode, RunResult};
@@ -172,7 +172,11 @@ fn scenarios(shards: &[Shard]) -> Result<Vec<Selected>, (Exit, String)> {
         runs.entry(path).or_default().extend(own);
     }
     let paths: Vec<PathBuf> = runs.keys().map(PathBuf::from).collect();
-    let scenarios = selection::read_files(&paths).map_err(|refusals| {
+    let was_run = |path: &Path, text: &str| {
+        let digest = about::digest(text.as_bytes());
+        runs.get(&path.display().to_string()).is_some_and(|runs| runs.iter().all(|run| run.text == digest))
+    };
+    let scenarios = selection::read_stored(&paths, was_run).map_err(|refusals| {
         let reasons = Vec::from_iter(refusals.iter().map(ToString::to_string)).join("\n");
         let hint = "\nhint: merge reads the scenarios again, so run it in the folder in which the shards ran";
         (
@@ -181,8 +185,7 @@ fn scenarios(shards: &[Shard]) -> Result<Vec<Selected>, (Exit, String)> {
         )
     })?;
     for scenario in &scenarios {
-        let text = about::digest(scenario.text.as_bytes());
-        if runs.get(&scenario.path).is_none_or(|runs| runs.iter().any(|run| run.text != text)) {
+        if !was_run(scenario.path.as_ref(), &scenario.text) {
             let hint =
                 builtin_path::name_in(scenario.path.as_ref()).map(|_| "; merge with the build that ran it");
             let reason = format!(

@@ -56,11 +56,11 @@ pub(crate) struct Flags {
     #[arg(long, requires = "trace")]
     pub(crate) whole: bool,
     /// The defect to plant.
-    #[arg(long, value_name = "NAME", conflicts_with = "strict")]
+    #[arg(long, value_name = "NAME", conflicts_with = "no_defect")]
     pub(crate) defect: Option<String>,
     /// Plant no defect, whatever the scenario says. The same as naming none.
     #[arg(long)]
-    pub(crate) strict: bool,
+    pub(crate) no_defect: bool,
     #[command(flatten)]
     pub(crate) extra: Extra,
     /// The events to put into words: from A up to, but without, B.

@@ -395,7 +395,7 @@ fn arguments(job: &Job, wanted: &Wanted<'_>) -> Vec<OsString> {
     arguments.extend(["--seed".into(), job.seed.to_string().into()]);
     match &job.defect {
         Some(name) => arguments.extend(["--defect".into(), name.into()]),
-        None => arguments.push("--strict".into()),
+        None => arguments.push("--no-defect".into()),
     }
     if job.choices {
         arguments.push("--choices".into());

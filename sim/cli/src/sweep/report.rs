@@ -627,15 +627,15 @@ fn scope(tasks: &[Task]) -> Scope {
     Scope { modes, ..scope }
 }
 
-/// The flags of a task's variant and mode, or `plain`. A file's own `[recommended]` counts as one.
+/// The flags of a task's variant and mode, or `plain`. The table `[recommended]` of schema 1 counts as one.
 fn flags(task: &Task) -> String {
     let variant = Variant::split(Path::new(&task.scenario.path)).0;
     let mut flags = Vec::from_iter(variant.flags());
     let text = &task.scenario.text;
-    if !variant.is_recommended()
+    if !variant.recommended
         && text.contains("recommended")
         && zipnet_scenarios_format::read_recorded("", text)
-            .is_ok_and(|scenario| scenario.recommended.is_some())
+            .is_ok_and(|scenario| scenario.recommended.is_some() && !scenario.is_as_created())
     {
         flags.push("[recommended]".to_owned());
     }

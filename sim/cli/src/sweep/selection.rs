@@ -16,7 +16,7 @@ use zipnet_scenarios_format::words::Word as _;
 use zipnet_scenarios_format::{Diagnostic, Scenario};
 
 use super::names;
-use super::variant::Variant;
+use super::variant::{FormerPrefixes, Variant};
 use crate::ui::streams::{shown, to_stderr};
 use crate::ui::terminal;
 use crate::{embedded, releases};
@@ -199,9 +199,29 @@ fn note_left_out(canaries: &[PathBuf], selected: &[PathBuf]) {
 
 /// Reads exactly these files.
 pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreadable>> {
+    read_each(files, read_text)
+}
+
+/// Reads the files of stored runs. `was_run` says whether the runs of a path had this text.
+pub(crate) fn read_stored(
+    files: &[PathBuf],
+    was_run: impl Fn(&Path, &str) -> bool,
+) -> Result<Vec<Selected>, Vec<Unreadable>> {
+    read_each(files, |path| {
+        let (variant, plain) = Variant::split(path);
+        let text = read_text(plain)?;
+        let current = variant.text(text.clone());
+        Ok(if was_run(path, &current) { current } else { variant.stored_text(text) })
+    })
+}
+
+fn read_each(
+    files: &[PathBuf],
+    text_of: impl Fn(&Path) -> Result<String, Unreadable>,
+) -> Result<Vec<Selected>, Vec<Unreadable>> {
     let (mut selected, mut refusals) = (Vec::new(), Vec::new());
     for file in files {
-        match load(file) {
+        match text_of(file).and_then(|text| checked(file, text)) {
             Ok((scenario, text)) => selected.push(Selected::new(file, text.into(), &scenario)),
             Err(refusal) => refusals.push(refusal),
         }
@@ -212,7 +232,10 @@ pub(crate) fn read_files(files: &[PathBuf]) -> Result<Vec<Selected>, Vec<Unreada
 
 /// Reads one scenario, and returns it with its text.
 pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
-    let text = read_text(path)?;
+    checked(path, read_text(path)?)
+}
+
+fn checked(path: &Path, text: String) -> Result<(Scenario, String), Unreadable> {
     let scenario = zipnet_scenarios_format::read(&path.display().to_string(), &text);
     Ok((scenario.map_err(|diagnostics| Unreadable::Invalid { diagnostics })?, text))
 }
@@ -220,6 +243,10 @@ pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
 /// Reads the text of a file, or of the built-in scenario with this [path](builtin_path).
 pub(crate) fn read_text(path: &Path) -> Result<String, Unreadable> {
     let (variant, plain) = Variant::split(path);
+    if variant.former != FormerPrefixes::default() {
+        let reason = "this prefix is gone: every check applies, and `recommended:` selects a deployment";
+        return Err(Unreadable::Path { path: path.to_owned(), reason: io::Error::other(reason) });
+    }
     if plain != path {
         return read_text(plain).map(|text| variant.text(text));
     }

@@ -36,7 +36,7 @@ pub(crate) struct Task {
     pub(crate) mutation: Option<Mutation>,
     /// Whether what must happen in some seed is judged.
     pub(crate) judged_over_seeds: bool,
-    /// Whether a strict scenario fails for an item without effect. A shard leaves that to `merge`.
+    /// Whether an item without effect makes the sweep inconclusive. A shard leaves that to `merge`.
     pub(crate) requires_effect: bool,
     /// Whether other shards have further runs of it.
     pub(crate) is_shard: bool,

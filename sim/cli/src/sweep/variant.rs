@@ -1,32 +1,30 @@
-//! Variants of a scenario file, selected by prefixes of its path: `strict:recommended:coded:FILE`.
+//! Variants of a scenario file, selected by prefixes of its path: `recommended:coded:FILE`.
 //!
 //! Results and commands name a run by this path, and workers and traces get the variant's text.
 
 use std::path::{Path, PathBuf};
 
 use clap::ValueEnum as _;
+use zipnet_scenarios_format::read_recorded;
 use zipnet_scenarios_format::words::{Layout, Word as _};
 use zipnet_sim_simulated::previous::Releases;
 
+pub(crate) use self::stored::FormerPrefixes;
 use crate::releases;
 
-const STRICT: &str = "strict";
+mod stored;
+
 const NO_DEFECT: &str = "no-defect";
 const RECOMMENDED: &str = "recommended";
-const SEND_AS_JOIN: &str = "send-as-join";
-const METERED: &str = "metered";
-const HARDENED: &str = "hardened";
 const MUTANT: &str = "mutant-";
-const HARDENED_TABLE: &str = "[hardened]";
 
 /// How a run differs from its file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Variant {
-    pub(crate) strict: bool,
+    /// Nodes get what `zipnet deployment create` writes.
     pub(crate) recommended: bool,
-    pub(crate) send_as_join: bool,
-    pub(crate) metered: bool,
-    pub(crate) hardened: bool,
+    /// Only the path of a stored result or trace has any.
+    pub(crate) former: FormerPrefixes,
     pub(crate) layout: Option<Layout>,
     /// A canary runs like any other scenario, and its defect is never planted.
     pub(crate) no_defect: bool,
@@ -44,10 +42,7 @@ impl Variant {
             match Layout::parse(prefix) {
                 Some(layout) => variant.layout = variant.layout.or(Some(layout)),
                 None if prefix == RECOMMENDED => variant.recommended = true,
-                None if prefix == SEND_AS_JOIN => variant.send_as_join = true,
-                None if prefix == METERED => variant.metered = true,
-                None if prefix == HARDENED => variant.hardened = true,
-                None if prefix == STRICT => variant.strict = true,
+                None if variant.former.add(prefix) => {}
                 None if prefix == NO_DEFECT => variant.no_defect = true,
                 None if mutant_number(prefix).is_some() => {
                     variant.mutant = variant.mutant.or(mutant_number(prefix));
@@ -66,24 +61,20 @@ impl Variant {
     pub(crate) fn path(self, path: &Path) -> PathBuf {
         let (own, plain) = Self::split(path);
         let both = Self {
-            strict: self.strict || own.strict,
             recommended: self.recommended || own.recommended,
-            send_as_join: self.send_as_join || own.send_as_join,
-            metered: self.metered || own.metered,
-            hardened: self.hardened || own.hardened,
+            former: self.former.or(own.former),
             layout: self.layout.or(own.layout),
             no_defect: self.no_defect || own.no_defect,
             releases: self.releases.or(own.releases),
             mutant: self.mutant.or(own.mutant),
         };
-        let mut path =
-            std::ffi::OsString::from(if both.strict { format!("{STRICT}:") } else { String::new() });
+        let mut path = std::ffi::OsString::from(both.former.level());
         path.push(both.prefix(':'));
         path.push(plain);
         path.into()
     }
 
-    /// The variant's names, each followed by the separator. `strict` only adds checks, so it is not among them.
+    /// The variant's names, each followed by the separator.
     pub(crate) fn prefix(self, separator: char) -> String {
         let names = self
             .configurations()
@@ -97,24 +88,13 @@ impl Variant {
     /// The flags that select it.
     pub(crate) fn flags(self) -> impl Iterator<Item = String> {
         let layout = self.layout.map(|layout| format!("--layout {layout}"));
-        let switches = self.strict.then_some(STRICT).into_iter().chain(self.configurations());
-        let switches = switches.map(|name| format!("--{name}"));
+        let switches = self.configurations().map(|name| format!("--{name}"));
         switches.chain(layout).chain(self.releases.map(|it| format!("--releases {}", releases::name(it))))
     }
 
     /// The names of the selected configurations.
     fn configurations(self) -> impl Iterator<Item = &'static str> {
-        let all = [
-            (self.recommended, RECOMMENDED),
-            (self.send_as_join, SEND_AS_JOIN),
-            (self.metered, METERED),
-            (self.hardened, HARDENED),
-        ];
-        all.into_iter().filter_map(|(is_set, name)| is_set.then_some(name))
-    }
-
-    pub(crate) const fn is_recommended(self) -> bool {
-        self.recommended || self.send_as_join || self.metered
+        self.recommended.then_some(RECOMMENDED).into_iter().chain(self.former.configurations())
     }
 
     /// The path that selects a file which was derived from this variant's text.
@@ -124,30 +104,18 @@ impl Variant {
 
     /// The text of this variant. Its tables go last, so that line numbers stay those of the file.
     pub(crate) fn text(self, mut text: String) -> String {
-        if self.strict && zipnet_scenarios_format::read("", &text).is_ok_and(|it| it.strict.is_none()) {
-            text = format!("{text}\n[{STRICT}]\n");
+        if self.recommended && !read_recorded("", &text).is_ok_and(|scenario| scenario.is_as_created()) {
+            text.push_str("\n[override.deployed]\n");
         }
-        if self.is_recommended()
-            && zipnet_scenarios_format::read_recorded("", &text)
-                .is_ok_and(|scenario| scenario.recommended.is_none())
-        {
-            text = format!("{text}\n[{RECOMMENDED}]\nreplace = true\n");
-        }
-        if self.send_as_join
-            && let Ok(scenario) = zipnet_scenarios_format::read_recorded("", &text)
-            && scenario.recommended.is_some_and(|table| table.send_as_join.is_none())
-        {
-            text = format!("{text}\n[{RECOMMENDED}.send_as_join]\n");
-        }
-        if self.metered
-            && let Ok(scenario) = zipnet_scenarios_format::read_recorded("", &text)
-            && scenario.recommended.is_some_and(|table| !table.metered)
-        {
-            text = format!("{text}\n[{RECOMMENDED}.{METERED}]\n");
-        }
-        if self.hardened && !text.lines().any(|line| line.trim_start().starts_with(HARDENED_TABLE)) {
-            text = format!("{text}\n{HARDENED_TABLE}\n");
-        }
+        self.with_layout_and_mutant(text)
+    }
+
+    /// The text that releases up to 0.1.4 gave this variant. Their results have its digest.
+    pub(crate) fn stored_text(self, text: String) -> String {
+        self.with_layout_and_mutant(self.former.text(self.recommended, text))
+    }
+
+    fn with_layout_and_mutant(self, mut text: String) -> String {
         if let Some(layout) = self.layout {
             let table = |layout: Layout| format!("\n[override]\nlayout = \"{layout}\"\n");
             // A scenario that was taken from a trace has the table already.
@@ -169,17 +137,9 @@ fn mutant_number(prefix: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
-    const CODED: Variant = Variant {
-        strict: false,
-        recommended: false,
-        send_as_join: false,
-        metered: false,
-        hardened: false,
-        layout: Some(Layout::Coded),
-        no_defect: false,
-        releases: None,
-        mutant: None,
-    };
+    fn coded() -> Variant {
+        Variant { layout: Some(Layout::Coded), ..Variant::default() }
+    }
 
     #[test]
     fn prefixes_combine_in_one_order() {
@@ -195,16 +155,16 @@ mod tests {
             ("recommended:mutant-7:a.toml", "mutant-7:recommended:coded:a.toml"),
             ("coded:builtin:a", "coded:builtin:a"),
         ] {
-            assert_eq!(CODED.path(Path::new(given)), Path::new(expected));
+            assert_eq!(coded().path(Path::new(given)), Path::new(expected));
         }
-        assert_eq!(Variant::split(Path::new("coded:builtin:a")), (CODED, Path::new("builtin:a")));
+        assert_eq!(Variant::split(Path::new("coded:builtin:a")), (coded(), Path::new("builtin:a")));
     }
 
     #[test]
     fn a_later_layout_replaces_an_earlier_one() {
-        let slots = Variant { hardened: true, layout: Some(Layout::Slots), ..CODED };
-        let text = CODED.text(slots.text("schema = 1".to_owned()));
+        let slots = Variant { recommended: true, layout: Some(Layout::Slots), ..coded() };
+        let text = coded().text(slots.text("schema = 1".to_owned()));
         let lines: Vec<_> = text.lines().filter(|line| !line.is_empty()).collect();
-        assert_eq!(lines, ["schema = 1", "[hardened]", "[override]", "layout = \"coded\""]);
+        assert_eq!(lines, ["schema = 1", "[override.deployed]", "[override]", "layout = \"coded\""]);
     }
 }

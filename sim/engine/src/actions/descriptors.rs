@@ -149,7 +149,7 @@ fn require_hardened<S: Site>(run: &Run<'_, S>) -> StepResult {
     if run.cluster.cast().is_hardened() {
         return Ok(());
     }
-    let reason = "it needs `[hardened]` in the file, or `hardened = true` in its step";
+    let reason = "it needs a deployment, and this instance is open";
     Err(run.failures().unsupported(Refusal(reason.to_owned())))
 }
 

@@ -96,6 +96,7 @@ pub(super) fn migrate_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         return Ok(());
     }
     run.machines.record_migration();
+    run.cluster.observed_mut().record_migration();
     run.processes().drain_events()?;
 
     let nodes = 0..run.cluster.cast().len();

@@ -9,7 +9,7 @@ use zipnet_scenarios_format::scenario::{Bootstrap, Identity};
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Signal, State};
 
-use super::{disks, settings, stop};
+use super::{disks, planned_stops, settings, stop};
 use crate::failure::StepResult;
 use crate::run::Run;
 use crate::select::{self, Purpose};
@@ -59,6 +59,7 @@ pub(super) async fn start<S: Site>(
         _ = run.effect_of().variables(node, env);
         settings::write(run, node, env);
         run.processes().start(node, &bootstrap)?;
+        planned_stops::note_start(run, node);
     }
     Ok(effect)
 }

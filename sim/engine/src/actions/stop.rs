@@ -6,7 +6,7 @@ use zipnet_scenarios_format::node::Nodes;
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::{Aspect, DiskFate, Signal};
 
-use super::rolling;
+use super::planned_stops;
 use crate::failure::StepResult;
 use crate::faults::{OPERATIONS_MAX, READER_OPERATIONS_MAX, READER_POWER_WAIT};
 use crate::run::Run;
@@ -25,7 +25,9 @@ pub(super) async fn stop<S: Site>(
     within: Span,
 ) -> StepResult<Effect> {
     let nodes = select::nodes(run, nodes, Purpose::Act).await?;
-    rolling::check_order(run, &nodes);
+    if signal == Signal::Term {
+        planned_stops::check(run, &nodes)?;
+    }
 
     let kind = if signal == Signal::Kill { StopKind::Kill } else { StopKind::Graceful };
     let effect = run.effect_of().stop(&nodes, kind);
@@ -41,12 +43,15 @@ pub(super) async fn restart<S: Site>(
     down: Duration,
 ) -> StepResult<Effect> {
     let nodes = select::nodes(run, nodes, Purpose::Act).await?;
-    rolling::check_order(run, &nodes);
+    if signal == Signal::Term {
+        planned_stops::check(run, &nodes)?;
+    }
 
     stop_nodes(run, &nodes, signal, within).await?;
     run.wait(down).await?;
     for node in nodes {
         run.processes().start_again(node)?;
+        planned_stops::note_start(run, node);
     }
     Ok(Effect::Had)
 }

@@ -40,6 +40,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
     }
 
     let now = run.now();
+    run.pauses.measure_open_gaps(&run.cluster, &mut run.progress);
     let verdict = finding.as_ref().map_or(Verdict::Held, Finding::verdict);
     let failure = finding.map(|finding| run.failures().report(finding));
     let counters = run.measurements.counters(&run.cluster, &run.progress);
@@ -80,7 +81,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
         activity: counters.activity,
         lingered_s: Seconds::from_nanos(lingered_nanos),
         faults: run.faults.counts(),
-        mild_faults: BTreeMap::new(),
+        mild_faults: run.faults.mild_counts().clone(),
         situations: run.cluster.coverage().clone(),
         sometimes: run.expectations.sometimes.results(),
         thresholds,
@@ -90,7 +91,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
         waived,
         checked: outcome.checked,
         items: run.effects.take_items(),
-        strict: scenario.strict.is_some(),
+        strict: false,
         steps: run.progress.records().to_vec(),
         draws: stream_positions(chance),
         // Real processes are never tuned.
@@ -98,7 +99,7 @@ pub(super) fn build<S: Site>(run: &mut Run<'_, S>, chance: &Chance, finding: Opt
         strike: None,
         not_controlled,
         resigned_operators: run.resignations.tolerated().map(|it| site.cast().name(it).to_owned()).collect(),
-        warnings: run.caveats.warnings().clone(),
+        warnings: BTreeMap::new(),
         failure,
         checkpoints: outcome.checkpoints,
         window: Vec::new(),

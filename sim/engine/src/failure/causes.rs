@@ -63,12 +63,6 @@ pub(super) struct StatusReports {
     pub(super) aggregators: BTreeMap<NodeId, String>,
 }
 
-/// The most specific reason that a node gives for a stall.
-pub(crate) async fn main_cause<S: Site>(cluster: &Cluster<S>) -> Option<String> {
-    let reports = specific_reports(cluster).await;
-    ranked(cluster.cast(), reports.causes).into_iter().next()
-}
-
 /// The causes in the statuses of honest nodes. A refused connection is left out, because it may be long past, and so is a
 /// floor of one that the topology has chosen.
 pub(crate) async fn lasting_cause_candidates<S: Site>(

@@ -1,17 +1,18 @@
-//! Compares leftovers with those that the `leaves` of `[strict]` declare.
+//! Compares leftovers with those that a file declares, and writes the entries that would declare the others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_reports_format::Item;
-use zipnet_scenarios_format::scenario::Strict;
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::scenario::End;
 use zipnet_scenarios_format::words::{Leftover, Word as _};
 
 use crate::leftovers::Note;
-use crate::site::cast::Cast;
+use crate::site::cast::{Cast, NodeId};
 use crate::vacuity::Effects;
 
 /// The notes that no declaration covers.
-pub(super) fn undeclared(cast: &Cast, declared: &Strict, notes: Vec<Note>) -> Vec<Note> {
+pub(super) fn undeclared(cast: &Cast, declared: &End, notes: Vec<Note>) -> Vec<Note> {
     let mut notes =
         Vec::from_iter(notes.into_iter().filter_map(|note| unless_declared(cast, declared, note)));
     // One path is enough to show a partition.
@@ -20,14 +21,14 @@ pub(super) fn undeclared(cast: &Cast, declared: &Strict, notes: Vec<Note>) -> Ve
 }
 
 /// Records which declarations have occurred, so that a sweep can warn of those that never do.
-pub(super) fn note_items(cast: &Cast, declared: &Strict, notes: &[&Note], effects: &mut Effects) {
+pub(super) fn note_items(cast: &Cast, declared: &End, notes: &[Note], effects: &mut Effects) {
     let Some(place) = declared.place else { return };
     let mut record = |name: &str, has_occurred: bool| {
         let why_not = (!has_occurred).then(|| "it is declared, but was not left behind".to_owned());
         effects.note(Item { precautionary: true, ..Item::new("leaves", name, place.line, why_not) });
     };
 
-    for entry in declared.declarations().into_iter().filter(|entry| !entry.optional) {
+    for entry in declared.leaves.iter().filter(|entry| !entry.optional) {
         let of_kind = Vec::from_iter(notes.iter().filter(|note| note.kind == entry.kind));
         let Some(references) = &entry.node else {
             record(entry.kind.name(), !of_kind.is_empty());
@@ -41,11 +42,51 @@ pub(super) fn note_items(cast: &Cast, declared: &Strict, notes: &[&Note], effect
     }
 }
 
-fn unless_declared(cast: &Cast, declared: &Strict, mut note: Note) -> Option<Note> {
+/// The lines of TOML that would declare these notes and stall causes.
+pub(super) fn entries<'a>(cast: &Cast, notes: &[Note], causes: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut by_kind = BTreeMap::<_, BTreeSet<NodeId>>::new();
+    for note in notes {
+        by_kind.entry(note.kind).or_default().extend(note.undeclared(&BTreeSet::new()));
+    }
+    let leaves = by_kind.iter().map(|(kind, nodes)| entry(cast, kind.name(), nodes));
+
+    let mut lines = list("leaves", leaves.collect());
+    lines.extend(list("causes", causes.map(|name| format!("\"{name}\"")).collect()));
+    lines
+}
+
+/// Tells where these lines go. Each line of the text has a line end before it.
+pub(super) fn advice(scenario: &Scenario, lines: &[String]) -> String {
+    let table = scenario.schema.end_table();
+    let lines = String::from_iter(lines.iter().map(|line| format!("\n  {line}")));
+    format!("\nnote: if this is intended, declare it:\n  [{table}]{lines}")
+}
+
+fn list(key: &str, entries: Vec<String>) -> Vec<String> {
+    match entries.as_slice() {
+        [] => Vec::new(),
+        [plain] if !plain.starts_with('{') => vec![format!("{key} = [{plain}]")],
+        _ => {
+            let entries = entries.iter().map(|entry| format!("  {entry},"));
+            [format!("{key} = [")].into_iter().chain(entries).chain(["]".to_owned()]).collect()
+        }
+    }
+}
+
+/// An entry with several nodes would not fit on a line.
+fn entry(cast: &Cast, kind: &str, nodes: &BTreeSet<NodeId>) -> String {
+    let names = Vec::from_iter(nodes.iter().map(|node| format!("\"{}\"", cast.name(*node))));
+    match names.as_slice() {
+        [name] => format!("{{ kind = \"{kind}\", node = {name} }}"),
+        _ => format!("\"{kind}\""),
+    }
+}
+
+fn unless_declared(cast: &Cast, declared: &End, mut note: Note) -> Option<Note> {
     let mut named = BTreeSet::new();
-    for entry in declared.declarations().into_iter().filter(|entry| entry.kind == note.kind) {
+    for entry in declared.leaves.iter().filter(|entry| entry.kind == note.kind) {
         // An entry without nodes covers all.
-        let references = entry.node?;
+        let references = entry.node.as_ref()?;
         named.extend(references.0.iter().flat_map(|reference| cast.matching(reference)));
     }
     if named.is_empty() {

@@ -7,13 +7,14 @@ use zipnet_core::machine::Outcome;
 use zipnet_core::types::time::Time;
 use zipnet_reports_format::Verdict;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::Strict;
+use zipnet_scenarios_format::scenario::End;
 use zipnet_scenarios_format::value::Span;
 use zipnet_scenarios_format::words::Leftover;
 
+use super::declarations;
 use super::timeout::Timeout;
 use crate::cluster::{Cluster, MAIN};
-use crate::failure::{Finding, StepResult, main_cause};
+use crate::failure::{Finding, StepResult};
 use crate::leftovers::Note;
 use crate::observed::{ObservedState, Totals};
 use crate::run::Run;
@@ -33,34 +34,26 @@ const RETRIES_AT_LEAST: u32 = 10;
 /// Collisions and faults do not explain the loss of this many messages, if none lands.
 const LOST_MANY: u64 = 20;
 
-/// Returns whether every instance has delivered. If one has not, a strict scenario fails.
-pub(super) async fn check<S: Site>(run: &mut Run<'_, S>) -> StepResult<bool> {
-    let mut all_deliver = true;
+pub(super) async fn check<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     for home in instances_in_service(&run.cluster) {
         let Some(summary) = why_undelivered(run, home).await? else { continue };
-        if run.scenario().strict.is_some() {
-            let stall = run.failures().explain_stall(summary, NAME).await;
-            return Err(Finding::new(Verdict::NotConverged, NAME, SENTENCE, stall.detail)
-                .of_class(stall.class)
-                .into());
-        }
-
-        let cause = main_cause(&run.cluster).await.map(|cause| format!("\n{cause}")).unwrap_or_default();
-        run.caveats.warn(NAME, summary + &cause);
-        all_deliver = false;
+        let stall = run.failures().explain_stall(summary, NAME).await;
+        let advice = declarations::advice(run.scenario(), &["ends_stalled = \"the reason\"".to_owned()]);
+        let finding = Finding::new(Verdict::NotConverged, NAME, SENTENCE, stall.detail + &advice);
+        return Err(finding.of_class(stall.class).into());
     }
-    Ok(all_deliver)
+    Ok(())
 }
 
 /// A note on the messages so far, if many were lost and none has landed.
-pub(super) fn losses(totals: Totals, declared: &Strict) -> Option<Note> {
+pub(super) fn losses(totals: Totals, declared: &End) -> Option<Note> {
     if totals.landed + totals.delivered_unreported > 0 || totals.lost < LOST_MANY {
         return None;
     }
 
     let mut text = format!("{} messages were lost, and none landed", totals.lost);
     if totals.lost - totals.unsent < LOST_MANY {
-        if declared.leftovers().iter().any(|entry| entry.kind == Leftover::ExpiredMessages) {
+        if declared.declares(Leftover::ExpiredMessages) {
             return Some(Note::on(Leftover::ExpiredMessages, Vec::new(), text));
         }
         text += &format!("; {} were never sent, which `expired-messages` can declare", totals.unsent);

@@ -2,26 +2,24 @@
 
 use core::time::Duration;
 
-use zipnet_scenarios_format::scenario::Strict;
+use zipnet_scenarios_format::scenario::End;
 
 use super::timeout::Timeout;
 use crate::failure::{StallCauses, StepResult, lasting_cause_candidates};
 use crate::leftovers::Survey;
 use crate::run::Run;
 use crate::site::Site;
-use crate::site::cast::{Cast, NodeId};
+use crate::site::cast::NodeId;
 
 /// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
-const LASTING: Timeout = Timeout::new(60, 32);
-/// The same where a cause is only a warning, which is not worth tripling the cost of a run.
-const LASTING_FOR_WARNING: Timeout = Timeout::new(10, 4);
+pub(super) const LASTING: Timeout = Timeout::new(60, 32);
 
 /// How often nodes are asked whether they still report a cause.
 pub(super) const INTERVAL: Duration = Duration::from_secs(2);
 
-/// The causes that a node keeps reporting, and that `[strict]` does not declare.
-pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &Strict) -> StepResult<StallCauses> {
-    let deadline = run.now().after(time_to_clear(run.cluster.cast(), run.scenario().strict.is_some()));
+/// The causes that a node keeps reporting, and that the file does not declare.
+pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &End) -> StepResult<StallCauses> {
+    let deadline = run.now().after(LASTING.duration(run.cluster.cast()));
     let mut lasting = lasting_cause_candidates(&run.cluster, run.scenario()).await;
 
     // An unused relay gets no broadcast either, which is the same leftover.
@@ -40,12 +38,6 @@ pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &Strict) -> St
         lasting = current;
     }
     Ok(lasting)
-}
-
-/// How long a node may keep reporting something before that is a failure, or else a warning.
-pub(super) fn time_to_clear(cast: &Cast, is_failure: bool) -> Duration {
-    let timeout = if is_failure { LASTING } else { LASTING_FOR_WARNING };
-    timeout.duration(cast)
 }
 
 /// Keeps the reports for which `keep` holds, given the name of the cause and the node.

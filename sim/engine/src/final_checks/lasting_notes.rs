@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use zipnet_node::status::Diagnostic;
-use zipnet_scenarios_format::scenario::{Omission, Strict};
+use zipnet_scenarios_format::scenario::{End, Omission};
 use zipnet_scenarios_format::words::Word as _;
 
 use super::declarations::undeclared;
-use super::lasting_causes::{INTERVAL, time_to_clear};
+use super::lasting_causes::{INTERVAL, LASTING};
 use crate::cluster::Cluster;
 use crate::failure::StepResult;
 use crate::leftovers::Note;
@@ -19,8 +19,8 @@ use crate::site::cast::{Cast, NodeId};
 type Reports = BTreeMap<Omission, BTreeMap<NodeId, String>>;
 
 /// The notes that last. It does not wait for declared ones to clear.
-pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &Strict) -> StepResult<Vec<Note>> {
-    let deadline = run.now().after(time_to_clear(run.cluster.cast(), declared.complete));
+pub(super) async fn find<S: Site>(run: &mut Run<'_, S>, declared: &End) -> StepResult<Vec<Note>> {
+    let deadline = run.now().after(LASTING.duration(run.cluster.cast()));
     let mut lasting = ask_nodes(&run.cluster).await;
 
     loop {

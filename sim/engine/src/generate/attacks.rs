@@ -86,10 +86,12 @@ impl Committee {
         }
     }
 
-    /// Ends some procedures with a leader that rolls a follower back. Only a strict scenario can declare that it ends stalled.
+    /// Ends some procedures with a leader that rolls a follower back.
     pub(super) fn perhaps_roll_back(&mut self, scenario: &mut Scenario) {
-        let Some(strict) = scenario.strict.as_mut().filter(|_| self.random.permille(250)) else { return };
-        strict.ends_stalled = Some("The leader has isolated a server that clients pin.".to_owned());
+        if !self.random.permille(250) {
+            return;
+        }
+        scenario.end.ends_stalled = Some("The leader has isolated a server that clients pin.".to_owned());
         let deviation = self.random.pick(&ROLLBACKS).expect("there are some");
         let lie = format!("{{ lie = {{ node = \"server:leader\", deviation = \"{deviation}\" }} }}");
         let acts = format!("do = [{lie}, {{ wait = {{ for = \"15s\" }} }}]");

@@ -156,8 +156,8 @@ fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
         *withdraw_after = withdraw_after.take().or_else(|| withdrawals.then(wait));
         *expires_at_suspension = expires_at_suspension.or(suspensions.then_some(true));
     }
-    if let Some(strict) = scenario.strict.as_mut().filter(|_| deadlines || withdrawals) {
-        strict.allow(Leftover::ExpiredMessages);
+    if deadlines || withdrawals {
+        scenario.end.allow(Leftover::ExpiredMessages);
     }
 }
 

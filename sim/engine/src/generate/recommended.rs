@@ -53,9 +53,7 @@ fn send_as_join(scenario: &mut Scenario, random: &mut Random) {
     let seconds = random.pick(&JOIN_DEADLINES_S).expect("there are some");
     let deadline = Span::from_millis(seconds * 1_000).expect("it is a valid duration");
     scenario.recommended.get_or_insert_default().send_as_join.get_or_insert(deadline);
-    if let Some(strict) = &mut scenario.strict {
-        strict.allow(Leftover::ExpiredMessages);
-    }
+    scenario.end.allow(Leftover::ExpiredMessages);
 }
 
 /// Lets round keys expire within a stall or a suspension, unless the scenario sets their lifetime.

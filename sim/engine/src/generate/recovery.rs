@@ -2,6 +2,9 @@
 
 use super::{Committee, SERVERS_MIN, name, names};
 
+/// The beginning of the id of a step that loses the log on purpose.
+pub(super) const NEW_LOG: &str = "new-log";
+
 impl Committee {
     /// Changes the voters, and draws a failure as soon as the leader reports the new ones.
     pub(super) fn change_and_recover(&mut self) {
@@ -72,7 +75,7 @@ impl Committee {
         };
         let starts = self.start_each(&servers);
         self.step(
-            "new-log",
+            NEW_LOG,
             &format!("All servers lose their disks, and {first} starts a new log."),
             &format!(
                 "do = [{{ crash = {{ node = {all} }} }}, {{ wipe = {{ node = {all} }} }}, {}, {starts}]",

@@ -1,4 +1,4 @@
-//! What a procedure has not done. It fails only a scenario that is declared complete.
+//! What a procedure has not done. A file that tests one mechanism is not checked for it.
 
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::words::Leftover;

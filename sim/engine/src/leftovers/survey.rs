@@ -15,7 +15,7 @@ pub(crate) struct Survey<'r> {
     pub(super) machines: &'r Machines,
     /// The nodes that have started, and that no step has left stopped.
     pub(super) in_service: Vec<NodeId>,
-    /// The members that a complete procedure has removed on every server. They may be stopped or barred.
+    /// The members that the procedure has removed on every server. They may be stopped or barred.
     pub(crate) removed_members: Vec<NodeId>,
     /// Within a `for_each`, a rolling change may not have reached a node yet.
     pub(super) is_in_loop: bool,
@@ -39,7 +39,7 @@ impl<'r> Survey<'r> {
             servers.retain(|server| in_service.contains(server));
             let has_removed =
                 |server: &NodeId| machines.of(*server).removed_clients.contains(&cast.peer(*member));
-            progress.scenario().is_complete() && !servers.is_empty() && servers.iter().all(has_removed)
+            !servers.is_empty() && servers.iter().all(has_removed)
         };
         let removed_members = (0..cast.len()).filter(is_removed).collect();
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
+use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
@@ -22,6 +22,10 @@ pub(crate) struct Rounds {
     finalized: BTreeSet<(LogId, Round)>,
     /// By deployment: when rounds were finalized, oldest first.
     finalized_at: LiteMap<usize, Vec<Time>>,
+    /// By deployment: when each of those rounds had opened.
+    began_at: LiteMap<usize, Vec<Time>>,
+    /// The logs that have finalized rounds, oldest first.
+    logs: Vec<UsedLog>,
     last: Option<LastRound>,
     abandoned: BTreeSet<Digest>,
     /// The sequence number of the last abandonment, or zero.
@@ -38,6 +42,16 @@ pub(crate) struct OpenedRound {
     pub(crate) round: Round,
     pub(crate) header: Digest,
     roster: Vec<PeerId>,
+}
+
+/// A log in which a round was finalized.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct UsedLog {
+    pub(crate) group: GroupId,
+    log: LogId,
+    pub(crate) first_round_at: Time,
+    /// Its state was migrated, so the next log of its group inherits from it.
+    pub(crate) is_migrated: bool,
 }
 
 /// The round that was finalized last.
@@ -63,6 +77,20 @@ impl Rounds {
     /// When the rounds of a deployment were finalized.
     pub(crate) fn finalized_at(&self, home: usize) -> &[Time] {
         self.finalized_at.get(&home).map_or(&[], Vec::as_slice)
+    }
+
+    /// When each of the rounds of [`Self::finalized_at`] had opened.
+    pub(crate) fn began_at(&self, home: usize) -> &[Time] {
+        self.began_at.get(&home).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether a round that opened at this time or later has been finalized. Only such a round shows that rounds go on.
+    pub(crate) fn has_whole_round_since(&self, home: usize, time: Time) -> bool {
+        self.began_at(home).last().is_some_and(|began| *began >= time)
+    }
+
+    pub(crate) fn logs(&self) -> &[UsedLog] {
+        &self.logs
     }
 
     /// The most recently finalized round of any deployment.
@@ -124,6 +152,7 @@ impl Rounds {
                 self.open.retain(|_, open| *open != end.header);
                 if !reporter.is_byzantine() {
                     self.finalize(home, now, end);
+                    self.note_log(reporter, now, end.log);
                 }
             }
             Fact::RoundAbandoned { header, .. } => {
@@ -139,11 +168,28 @@ impl Rounds {
         }
     }
 
+    /// Marks the latest log of each group.
+    pub(super) fn record_migration(&mut self) {
+        let mut groups = BTreeSet::new();
+        for log in self.logs.iter_mut().rev() {
+            log.is_migrated |= groups.insert(log.group);
+        }
+    }
+
+    fn note_log(&mut self, reporter: &ObservedNode, now: Time, log: LogId) {
+        let Some(group) = reporter.group() else { return };
+        if self.logs.iter().all(|known| known.log != log) {
+            self.logs.push(UsedLog { group, log, first_round_at: now, is_migrated: false });
+        }
+    }
+
     fn finalize(&mut self, home: usize, now: Time, end: &RoundEnd) {
         if !self.finalized.insert((end.log, end.round)) {
             return;
         }
         self.finalized_at.entry(home).or_default().push(now);
+        let began = self.headers.get(&end.header).map_or(now, |index| self.opened[*index].at);
+        self.began_at.entry(home).or_default().push(began);
 
         // The logs of real processes can arrive out of order.
         if self.last.is_none_or(|last| last.at <= now) {

@@ -4,7 +4,7 @@ use zipnet_scenarios_format::node::{NodeRef, Nodes, Which};
 use zipnet_scenarios_format::scenario::{Step, Until};
 use zipnet_scenarios_format::verbs::{Condition, Do};
 
-use super::waits::{self, EARLY_EVIDENCE, SAYS_NOTHING};
+use super::waits;
 use crate::conditions::Wait;
 use crate::failure::StepResult;
 use crate::observed::Mark;
@@ -63,10 +63,8 @@ impl AlreadyMet<'_> {
         );
 
         let is_exact = waits.iter().all(|(until, wait)| *wait.condition() == until.condition);
-        if is_same_step && is_exact {
-            run.caveats.add_unchecked(&step.id, &step.say, first.place.line, reason);
-        } else if !waits.iter().all(|(_, wait)| is_for_settled(&run.messages, wait)) {
-            // `check_outcomes` reports the others.
+        // `check_outcomes` reports the waits for messages that were settled.
+        if is_same_step && is_exact || !waits.iter().all(|(_, wait)| is_for_settled(&run.messages, wait)) {
             object(run, step, first, reason);
         }
         Ok(())
@@ -79,7 +77,7 @@ pub(super) fn check_outcomes<S: Site>(run: &mut Run<'_, S>, step: &Step, waits: 
     let Some(first) = step.untils.first() else { return };
     if waits.iter().all(|wait| is_for_settled(&run.messages, wait)) {
         let reason = format!(
-            "the outcome came before the last action that the step {} follows, {SAYS_NOTHING}",
+            "the outcome came before the last action that the step {} follows, so it says nothing about that action",
             step.id
         );
         object(run, step, first, reason);
@@ -110,13 +108,9 @@ fn is_for_settled(messages: &Messages, wait: &Wait) -> bool {
     wait.publishers().is_some_and(|clients| clients.iter().all(|client| messages.is_settled(*client)))
 }
 
-/// Makes a strict run inconclusive, and warns in any other.
+/// Makes the run inconclusive.
 fn object<S: Site>(run: &mut Run<'_, S>, step: &Step, until: &Until, reason: String) {
-    if run.scenario().strict.is_some() {
-        run.caveats.add_unchecked(&step.id, &step.say, until.place.line, reason);
-    } else {
-        run.caveats.warn(EARLY_EVIDENCE, reason);
-    }
+    run.caveats.add_unchecked(&step.id, &step.say, until.place.line, reason);
 }
 
 /// A condition that draws no node, and implies this one whichever nodes its selectors will choose.

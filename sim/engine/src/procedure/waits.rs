@@ -4,17 +4,13 @@ use zipnet_scenarios_format::node::{Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{Expectation, Step, StepId, Until};
 use zipnet_scenarios_format::verbs::Condition;
 
-use crate::actions::rolling;
+use crate::actions::planned_stops;
 use crate::conditions::{Wait, WaitNodes};
 use crate::failure::StepResult;
 use crate::observed::Mark;
 use crate::run::Run;
 use crate::select::{self, Purpose};
 use crate::site::Site;
-
-/// The kind of the warning about a wait that was satisfied before the action, and the end of its text.
-pub(super) const EARLY_EVIDENCE: &str = "early-evidence";
-pub(super) const SAYS_NOTHING: &str = "so it says nothing about that action";
 
 /// The last action of a step other than `wait`. The step's conditions count only what follows it.
 pub(super) struct LastAction {
@@ -38,7 +34,7 @@ pub(super) async fn run_all<S: Site>(
         let wait = begin(run, &until.condition, mark.clone()).await?;
         wait_until_met(run, step, until, &wait).await?;
         run.effects.nodes_ran(run.cluster.site());
-        rolling::note_wait(run);
+        planned_stops::note_wait(run);
         waits.push(wait);
     }
     Ok(waits)
@@ -105,9 +101,7 @@ async fn wait_until_met<S: Site>(
     let line = until.place.line;
     let awaits_rounds = matches!(until.condition, Condition::RoundsFinalized { .. });
     let within = if awaits_rounds { run.scenario().timeout_for_rounds(until.within) } else { until.within };
-    let deadline = run.now().after(within.duration());
-    let from_step_start = wait.counted_from(run.progress.step_start());
-    let too_early = || format!("{} came before the last action of the step {}", wait.goal(), step.id);
+    let deadline = run.now().after(within.duration()).after(run.pauses.allowance(run.cluster.cast()));
 
     loop {
         run.poll()?;
@@ -115,20 +109,13 @@ async fn wait_until_met<S: Site>(
             return Ok(());
         }
 
-        // An earlier action of the step may have caused it. Only a strict scenario keeps waiting then.
-        let was_met_earlier = match &from_step_start {
-            Some(earlier) => run.conditions().is_met(earlier, line).await?,
-            None => false,
-        };
-        if was_met_earlier && run.scenario().strict.is_none() {
-            run.caveats.warn(EARLY_EVIDENCE, format!("{}, {SAYS_NOTHING}", too_early()));
-            return Ok(());
-        }
-
         if run.now() >= deadline {
             let mut stall = run.conditions().explain_timeout(wait, within).await;
-            if was_met_earlier {
-                stall.detail.push_str(&format!("\nnote: {}; wait for it in a step of its own", too_early()));
+            if let Some(earlier) = wait.counted_from(run.progress.step_start())
+                && run.conditions().is_met(&earlier, line).await?
+            {
+                let note = format!("{} came before the last action of the step {}", wait.goal(), step.id);
+                stall.detail.push_str(&format!("\nnote: {note}; wait for it in a step of its own"));
             }
             return Err(run.failures().timed_out(wait.main_node(), stall));
         }

@@ -39,6 +39,8 @@ pub struct Cast {
     pub images: Images,
     /// Set if the scenario is hardened.
     hardening: Option<Hardening>,
+    /// By deployment: the server that has no bootstrap peers, and so starts a log if its disk is empty.
+    log_starters: Vec<Option<NodeId>>,
 }
 
 /// A node.
@@ -117,7 +119,10 @@ impl Cast {
                 }
             }
         }
-        let mut cast = Self { members, deployments, secrets, images, hardening: None };
+        let mut cast =
+            Self { members, deployments, secrets, images, hardening: None, log_starters: Vec::new() };
+        cast.log_starters =
+            (0..cast.deployments.len()).map(|home| cast.of_role(home, Role::Server).next()).collect();
         cast.connect_relays();
         if scenario.hardened {
             cast.harden(scenario);
@@ -459,11 +464,17 @@ impl Cast {
     }
 
     pub(crate) fn default_bootstrap(&self, node: NodeId) -> Vec<NodeId> {
-        let first = self.of_role(self.get(node).home, Role::Server).next();
-        if first == Some(node) {
+        let starter = self.log_starters[self.get(node).home];
+        if starter == Some(node) {
             return Vec::new();
         }
-        self.recommended_bootstrap(node).unwrap_or_else(|| first.into_iter().collect())
+        self.recommended_bootstrap(node).unwrap_or_else(|| starter.into_iter().collect())
+    }
+
+    /// Chooses the server that starts a deployment's log. With `None`, all have bootstrap peers, as after
+    /// `zipnet deployment apply --founded`.
+    pub(crate) fn set_log_starter(&mut self, home: usize, server: Option<NodeId>) {
+        self.log_starters[home] = server;
     }
 
     /// The nodes that a text of a variable names.

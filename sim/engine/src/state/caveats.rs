@@ -1,12 +1,8 @@
-//! What a passing run has to add: the parts that could not be checked, and warnings.
-
-use std::collections::BTreeMap;
+//! What a passing run has to add: the parts that could not be checked.
 
 #[derive(Debug, Default)]
 pub(crate) struct Caveats {
     unchecked: Vec<Unchecked>,
-    /// The warnings, by their kind.
-    warnings: BTreeMap<String, String>,
 }
 
 /// A part of the scenario that could not be checked.
@@ -28,21 +24,7 @@ impl Caveats {
         }
     }
 
-    pub(crate) fn warn(&mut self, kind: &str, text: String) {
-        let known = self.warnings.entry(kind.to_owned()).or_default();
-        if known.is_empty() {
-            *known = text;
-        } else if !known.contains(&text) {
-            known.push('\n');
-            known.push_str(&text);
-        }
-    }
-
     pub(crate) fn unchecked(&self) -> &[Unchecked] {
         &self.unchecked
-    }
-
-    pub(crate) const fn warnings(&self) -> &BTreeMap<String, String> {
-        &self.warnings
     }
 }

@@ -30,8 +30,8 @@ pub(crate) struct Machines {
     /// How many damaged disks were replaced.
     disks_replaced: u64,
     is_migrated: bool,
-    /// The last server that a step has stopped on its own, until a step has waited after its start.
-    restarting: Option<NodeId>,
+    /// The servers that a step has started, until a step has waited for them.
+    awaited_servers: BTreeSet<NodeId>,
     archives: ArchiveCoverage,
 }
 
@@ -172,13 +172,17 @@ impl Machines {
         self.machines[node].bootstrap.take()
     }
 
-    /// The last server that a step has stopped on its own, until a step has waited after its start.
-    pub(crate) const fn restarting(&self) -> Option<NodeId> {
-        self.restarting
+    /// The servers that a step has started, and that no step has waited for.
+    pub(crate) fn awaited_servers(&self) -> impl Iterator<Item = NodeId> {
+        self.awaited_servers.iter().copied()
     }
 
-    pub(crate) const fn set_restarting(&mut self, server: Option<NodeId>) {
-        self.restarting = server;
+    pub(crate) fn await_server(&mut self, server: NodeId) {
+        self.awaited_servers.insert(server);
+    }
+
+    pub(crate) fn retain_awaited_servers(&mut self, keep: impl Fn(NodeId) -> bool) {
+        self.awaited_servers.retain(|server| keep(*server));
     }
 
     // Disks.

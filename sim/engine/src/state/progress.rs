@@ -1,5 +1,6 @@
 //! How far the procedure has come, and what its current step has done.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
@@ -133,6 +134,17 @@ impl<'a> Progress<'a> {
     /// The random decisions of the current step, or of the time after the last one.
     pub(crate) fn step_stream(&self) -> Stream {
         self.chance.stream(Concern::Step, self.step_id().unwrap_or("end"))
+    }
+
+    pub(crate) const fn chance(&self) -> &Chance {
+        &self.chance
+    }
+
+    /// Adds a gap between rounds to the record with this index, which keeps the longest.
+    pub(crate) fn record_pause(&mut self, index: usize, length: Duration) {
+        let length = Seconds::from_nanos(length.as_nanos().try_into().unwrap_or(u64::MAX));
+        let longest = &mut self.records[index].pause_s;
+        *longest = Some(length).max(*longest);
     }
 
     /// When a step began for the first time, if it has run.

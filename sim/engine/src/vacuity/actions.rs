@@ -242,8 +242,8 @@ impl<'r, S: Site> ActionEffects<'r, S> {
 
     /// Emptying the disk of a new machine is part of setting it up.
     pub(crate) fn wipe(&mut self, node: NodeId) -> Effect {
-        if self.progress.scenario().is_complete() {
-            // Damage that a step repairs has had its effect, because the scenario fails without that step.
+        if self.progress.scenario().end.mechanism.is_none() {
+            // Damage that a step repairs has had its effect, because a procedure fails without that step.
             self.effects.use_changes(|change| change.node == node && change.part == "database");
         }
         self.supersede(node, "database");
@@ -275,7 +275,7 @@ impl<'r, S: Site> ActionEffects<'r, S> {
         let adds_member =
             after.iter().filter_map(|peer| cast.node_of(peer)).any(|member| !cast.starts(member));
         let has_members = adds_member && scenario.recommended.is_none();
-        let is_preset = is_first && !scenario.has_exact_lists() && (changes_peers || has_members);
+        let is_preset = is_first && !scenario.exact_lists && (changes_peers || has_members);
 
         let differs =
             before.symmetric_difference(after).any(|peer| changes_peers || cast.node_of(peer).is_some());
@@ -323,7 +323,7 @@ impl<'r, S: Site> ActionEffects<'r, S> {
         let is_in_force = was_made && self.machines.refusals().any(|refusal| refusal == (client, server));
         let effect = Effect::had_if(is_in_force, reason);
 
-        if self.progress.scenario().is_complete() && !was_made { effect } else { effect.precautionary() }
+        if was_made { effect.precautionary() } else { effect }
     }
 
     fn stop_one(&mut self, node: NodeId, kind: StopKind) -> Effect {

@@ -176,8 +176,8 @@ fn no_removed_duplicated_or_impossible_entry_makes_a_changed_rate_pass() {
 fn a_failure_of_the_whole_sweep_is_in_every_output_of_a_merge() {
     let folder = Folder::new("merged-whole", &[]);
     let mut shards =
-        ["1/2", "2/2"].map(|it| sweep(&folder, &format!("a.toml --hardened --seeds 2 --shard {it}"), 0));
-    has(&assert_merge(&folder, &shards, &[0], "unchanged"), " nodes, --hardened, build ");
+        ["1/2", "2/2"].map(|it| sweep(&folder, &format!("a.toml --recommended --seeds 2 --shard {it}"), 0));
+    has(&assert_merge(&folder, &shards, &[0], "unchanged"), " nodes, --recommended, build ");
     folder.exits("merge 0.jsonl --junit out.xml", 3);
     has(&folder.read("out.xml"), "shard 2/2 is missing");
 

@@ -240,5 +240,5 @@ fn leftovers(topology: &Topology, last: &Description) -> String {
     if !removed.is_empty() {
         leaves.push(format!("{{ kind = \"stopped-node\", node = {}, optional = true }}", list(removed)));
     }
-    format!("[strict]\ncomplete = true\nleaves = [\n  {},\n]\n", leaves.join(",\n  "))
+    format!("[strict]\nleaves = [\n  {},\n]\n", leaves.join(",\n  "))
 }

@@ -39,7 +39,7 @@ pub(super) fn judge(
             Some(_) => Need::Unverified,
         };
         let advice = match gap {
-            Some(mistake) if need == Need::Unverified => Some(advice(scenario, step, kind, mistake)),
+            Some(mistake) if need == Need::Unverified => Some(advice(step, kind, mistake)),
             Some(_) | None => remedy,
         };
         steps.push(MutatedStep {
@@ -84,7 +84,7 @@ fn find_gap<'a>(kind: StepKind, tried: &[Tried<'a>]) -> Option<&'a Mistake> {
 }
 
 /// What a scenario lacks that does not notice this omission.
-fn advice(scenario: &Scenario, step: &Step, kind: StepKind, omission: &Mistake) -> String {
+fn advice(step: &Step, kind: StepKind, omission: &Mistake) -> String {
     let remedy = match kind {
         StepKind::Incident => "Wait for the symptom of this incident, or check it.".to_owned(),
         StepKind::Wait => {
@@ -94,8 +94,7 @@ fn advice(scenario: &Scenario, step: &Step, kind: StepKind, omission: &Mistake) 
         StepKind::Operation | StepKind::Assertion => later_check(step, omission),
     };
 
-    let first = if scenario.is_complete() { "" } else { "Try `complete = true` in `[strict]` first. " };
-    format!("{first}{remedy} If no run can show the need, say why in the step's `precaution`.")
+    format!("{remedy} If no run can show the need, say why in the step's `precaution`.")
 }
 
 fn later_check(step: &Step, omission: &Mistake) -> String {
@@ -153,7 +152,7 @@ fn assertion_for(action: &Do) -> Option<&'static str> {
         Do::PublishStatement { .. } => {
             "stop the servers that it replaces. Clients also learn an aggregator's address from any server"
         }
-        Do::TransferLeadership { .. } => "stop the former leader, and bound the pause with `rounds-went-on`",
+        Do::TransferLeadership { .. } => "stop the former leader, and bound the pause with `max_pause`",
         Do::Admit { .. } => {
             "start a guest whose image this admits or excludes, and check it with `refused` or `roster`"
         }

@@ -10,7 +10,7 @@ use zipnet_reports::words::{counted, one_line};
 use zipnet_reports::{Caveat, Unchecked, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::scenario::{DeclaredLeftover, LeavesKind, Step};
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, Step};
 use zipnet_scenarios_format::words::Word as _;
 use zipnet_sim_engine::site::Upgrade;
 
@@ -119,26 +119,26 @@ fn add_steps(list: &mut List, scenario: &Scenario) {
     );
     let summary = "Steps that were skipped, because they are for other settings";
     list.add_each("skipped-step", summary, skipped.iter().map(|step| &step.id));
+    let pauses = executed.iter().filter_map(|step| Some(format!("{}: {}", step.id, step.max_pause?)));
+    list.add_each("declared-pause", "Steps with their own limit on a pause (`max_pause`)", pauses);
     let exempt = executed.iter().filter(|step| step.may_do_nothing).map(|step| &step.id);
     list.add_each("may-do-nothing", "Steps that need not have any effect (`may_do_nothing`)", exempt);
 }
 
 fn add_ending(list: &mut List, scenario: &Scenario) {
-    let Some(strict) = &scenario.strict else {
-        let summary = "Without `[strict]`, an unfinished procedure or a useless step does not fail";
-        return list.add("not-strict", summary);
-    };
+    let end = &scenario.end;
+    let summary = "Files that test one mechanism, so that their omissions were not checked";
+    list.add_each("mechanism", summary, end.mechanism.as_deref().map(one_line));
+    let reason = end.ends_stalled.as_deref().map(one_line);
+    list.add_each("ends-stalled", "No message had to land at the end (`ends_stalled`)", reason);
 
-    let reason = strict.ends_stalled.as_deref().map(one_line);
-    list.add_each("ends-stalled", "The state at the end was not checked (`ends_stalled`)", reason);
-    let leftovers = strict.declarations();
     let summary = "What a procedure may leave behind, as its file declares";
-    list.add_each("declared-leftover", summary, leftovers.iter().map(describe_leftover));
+    list.add_each("declared-leftover", summary, end.leaves.iter().map(describe_leftover));
     let summary = "Problems that nodes may still report at the end, as the file declares";
-    list.add_each("declared-cause", summary, strict.causes.iter().map(|cause| cause.name()));
+    list.add_each("declared-cause", summary, end.causes.iter().map(|cause| cause.name()));
 }
 
-fn describe_leftover(leftover: &DeclaredLeftover<LeavesKind>) -> String {
+fn describe_leftover(leftover: &DeclaredLeftover) -> String {
     let kind = leftover.kind.name();
     let Some(nodes) = &leftover.node else { return kind.to_owned() };
     format!("{kind} on {}", Vec::from_iter(nodes.0.iter().map(ToString::to_string)).join(" and "))

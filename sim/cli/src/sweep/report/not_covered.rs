@@ -7,10 +7,11 @@ use zipnet_reports::words::counted_len;
 use super::lines::Layout;
 
 /// The kinds that need no action: a scenario declares them itself, or every sweep of that sort has them.
-const ROUTINE: [&str; 10] = [
+const ROUTINE: [&str; 11] = [
     Caveat::PROPERTY_WITHOUT_CASE,
     "declared-cause",
     "declared-leftover",
+    "declared-pause",
     "may-do-nothing",
     "precaution",
     "previous-partly-judged",

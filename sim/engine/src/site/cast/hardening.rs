@@ -57,6 +57,8 @@ pub(super) struct Hardening {
     /// Whether lists, bootstrap peers and the descriptor are those of the recommended configuration.
     /// `sim/tests/recommended.rs` compares them with what `zipnet deployment create` writes.
     is_recommended: bool,
+    /// Whether descriptors require all operators by default, and not a majority.
+    requires_all_operators: bool,
     /// Whether descriptors carry the settings that clients share.
     has_client_settings: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
@@ -92,9 +94,10 @@ impl Cast {
     pub(super) fn harden(&mut self, scenario: &Scenario) {
         let mut hardening = Hardening {
             is_recommended: scenario.recommended.is_some(),
+            requires_all_operators: scenario.is_as_created(),
             has_client_settings: scenario.recommended.is_some(),
             floors: scenario.deployed_floors(),
-            exact_lists: scenario.has_exact_lists(),
+            exact_lists: scenario.exact_lists,
             ..Hardening::default()
         };
         for (home, deployment) in scenario.deployments.iter().enumerate() {
@@ -120,7 +123,7 @@ impl Cast {
                     Role::Server | Role::Aggregator => founds,
                 };
                 hardening.prepared.extend(is_listed.then_some((node, member.peer)));
-            } else if scenario.has_exact_lists() || member.role == Role::Client && counts_absent {
+            } else if scenario.exact_lists || member.role == Role::Client && counts_absent {
                 // A spare identity would count as an absent client.
                 let is_member = self.starts(node) && !self.reads(node);
                 hardening.prepared.extend(is_member.then_some((node, member.peer)));
@@ -285,8 +288,9 @@ impl Cast {
         let operators = self.first_statements_of(home, operators).count() as u64;
         let servers = self.founders(home, Role::Server).count() as u64;
         // A swarm may have drawn fewer operators than the file has.
-        let min_operators =
-            small(floors.operators.map_or(operators / 2 + 1, |floor| floor.get().min(operators)));
+        let requires_all = self.hardening.as_ref().is_some_and(|hardening| hardening.requires_all_operators);
+        let default = if requires_all { operators } else { operators / 2 + 1 };
+        let min_operators = small(floors.operators.map_or(default, |floor| floor.get().min(operators)));
         let majority = (!self.is_recommended()).then_some(servers / 2 + 1);
         let min_servers = floors.servers.map(|floor| floor.get()).or(majority).and_then(small);
         let min_participants = floors.participants.and_then(|floor| small(floor.get()));

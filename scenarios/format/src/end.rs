@@ -1,85 +1,68 @@
-//! The entries of `leaves` in `[strict]`.
+//! The table `[end]`, in which a scenario declares what the final checks would otherwise fail for.
 
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::node::{Nodes, Which};
 use crate::omission::LeavesKind;
-use crate::reader::{Reader, Value};
-use crate::scenario::Strict;
-use crate::words::Leftover;
+use crate::reader::{Place, Reader, Value};
+use crate::words::{Cause, Leftover};
+
+/// What a scenario declares about its end.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct End {
+    /// Why the file is no procedure, but tests one mechanism. Its omissions are then not checked.
+    pub mechanism: Option<String>,
+    /// Why the instance need not deliver a message at the end.
+    pub ends_stalled: Option<String>,
+    /// What the procedure may leave behind or omit.
+    pub leaves: Vec<DeclaredLeftover>,
+    /// Where `leaves` is written, if it has entries.
+    pub place: Option<Place>,
+    /// The stall causes that nodes may keep reporting.
+    pub causes: Vec<Cause>,
+}
 
 /// A leftover that a scenario declares: `"stopped-node"`, or `{ kind = "stopped-node", node = "client-3" }`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DeclaredLeftover<K = Leftover> {
+pub struct DeclaredLeftover {
     /// What is left behind.
-    pub kind: K,
+    pub kind: LeavesKind,
     /// The nodes on which it is accepted, or `None` for all.
     pub node: Option<Nodes>,
     /// There is no warning if it occurs in no seed.
     pub optional: bool,
 }
 
-impl Strict {
-    /// Every entry of `leaves`.
+impl End {
+    /// Whether `leaves` has an entry of this kind.
     #[must_use]
-    pub fn declarations(&self) -> Vec<DeclaredLeftover<LeavesKind>> {
-        let leftovers = self.leftovers().into_iter().map(|entry| entry.with_kind(entry.kind.into()));
-        leftovers.chain(self.omissions.iter().map(|entry| entry.with_kind(entry.kind.into()))).collect()
-    }
-
-    /// The entries of `leaves` that are no omissions.
-    #[must_use]
-    pub fn leftovers(&self) -> Vec<DeclaredLeftover> {
-        self.leaves.iter().map(|kind| (*kind).into()).chain(self.qualified_leaves.iter().cloned()).collect()
-    }
-
-    /// Adds an entry to `leaves`.
-    pub fn declare(&mut self, leftover: DeclaredLeftover) {
-        if leftover.is_plain() {
-            self.leaves.push(leftover.kind);
-        } else {
-            self.qualified_leaves.push(leftover);
-        }
-    }
-
-    pub(crate) fn add(&mut self, entry: &DeclaredLeftover<LeavesKind>) {
-        match entry.kind {
-            LeavesKind::Leftover(kind) => self.declare(entry.with_kind(kind)),
-            LeavesKind::Omission(kind) => self.omissions.push(entry.with_kind(kind)),
-        }
+    pub fn declares(&self, kind: Leftover) -> bool {
+        self.leaves.iter().any(|entry| entry.kind == kind.into())
     }
 
     /// Declares a leftover as optional, unless `leaves` already has its kind.
     pub fn allow(&mut self, kind: Leftover) {
-        if self.leftovers().iter().all(|leftover| leftover.kind != kind) {
-            self.declare(DeclaredLeftover::optional(kind));
+        if !self.declares(kind) {
+            self.leaves.push(DeclaredLeftover::optional(kind));
         }
     }
 }
 
-impl<K> DeclaredLeftover<K> {
+impl DeclaredLeftover {
     /// A leftover that may occur on any node, or not at all.
     #[must_use]
-    pub const fn optional(kind: K) -> Self {
-        Self { kind, node: None, optional: true }
+    pub fn optional(kind: Leftover) -> Self {
+        Self { kind: kind.into(), node: None, optional: true }
     }
 
-    fn with_kind<Other>(&self, kind: Other) -> DeclaredLeftover<Other> {
-        DeclaredLeftover { kind, node: self.node.clone(), optional: self.optional }
-    }
-
-    const fn is_plain(&self) -> bool {
+    /// Whether it is written as only the name of its kind.
+    #[must_use]
+    pub const fn is_plain(&self) -> bool {
         self.node.is_none() && !self.optional
     }
 }
 
-impl From<Leftover> for DeclaredLeftover {
-    fn from(kind: Leftover) -> Self {
-        Self { kind, node: None, optional: false }
-    }
-}
-
-impl Argument for DeclaredLeftover<LeavesKind> {
+impl Argument for DeclaredLeftover {
     fn shape() -> Shape {
         LeavesKind::shape()
     }
@@ -96,9 +79,12 @@ impl Argument for DeclaredLeftover<LeavesKind> {
         let (kind, node, optional) = (kind?, node?, optional?.unwrap_or(false));
         for node in node.iter().flat_map(|nodes| &nodes.0) {
             let expected = match (kind, node.which) {
-                (LeavesKind::Leftover(Leftover::LostMessages | Leftover::ExpiredMessages), _) => {
-                    "no `node`, because this is about the whole run"
-                }
+                (
+                    LeavesKind::Leftover(
+                        Leftover::LostMessages | Leftover::ExpiredMessages | Leftover::LostLog,
+                    ),
+                    _,
+                ) => "no `node`, because this is about the whole run",
                 (_, Which::Number(_) | Which::All) => continue,
                 _ => "a node's name, or a whole role such as `client:all`",
             };
