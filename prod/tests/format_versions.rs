@@ -139,6 +139,9 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/shard-1.jsonl"),
     (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/shard-2.jsonl"),
     (formats::BASELINE, 3, "sim/tests/fixtures/5214ca64/baseline.jsonl"),
+    (formats::RESULTS, 1, "sim/tests/fixtures/5214ca64/prefixes"),
+    (formats::SCENARIO, 2, "prod/tests/fixtures/scenario-2/schemas/scenario.v2.json.gz"),
+    (formats::SCENARIO, 2, "sim/tests/fixtures/scenario-2/scenarios"),
 ];
 
 /// The format that a top-level key of a file of test vectors belongs to.

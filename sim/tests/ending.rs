@@ -250,6 +250,11 @@ stop = { node = 'aggregator-2' }";
 
     let declared = "[hardened]\n[strict]\nleaves = ['weaker-setting', 'clients-pending', 'stopped-node']";
     assert_eq!(failure_of("weaker", steps, declared), "");
+
+    let one = declared.replace("'weaker-setting'", "{ kind = 'weaker-setting', setting = 'min_operators' }");
+    let failure = failure_of("weaker", steps, &one);
+    has(&failure, "{ kind = \"weaker-setting\", setting = \"ZIPNET_CADENCE\" }");
+    assert!(!failure.contains("min_operators"), "{failure}");
 }
 
 #[test]

@@ -129,6 +129,54 @@ fn a_rolling_restart_waits_for_each_server() {
 }
 
 #[test]
+fn a_server_with_a_new_disk_is_back_only_when_it_votes() {
+    let replace = |server: &str| {
+        format!(
+            "do = [{{ stop = {{ node = '{server}' }} }}, {{ wipe = {{ node = '{server}' }} }}, \
+             {{ start = {{ node = '{server}' }} }}]\nuntil.leader = {{}}"
+        )
+    };
+    let runs = results(&procedure(THREE, &[&replace("server-2"), &replace("server-3")]), 4);
+    assert!(runs.iter().all(|run| run["verdict"] == "violated"), "{runs:?}");
+}
+
+#[test]
+fn rounds_in_which_nobody_may_write_are_a_pause() {
+    let raise = |nodes: &str| {
+        format!(
+            "do = [{{ set-descriptor = {{ node = {nodes}, min_participants = 5 }} }}, \
+             {{ restart = {{ node = {nodes} }} }}]\nuntil.rounds-finalized = {{ count = 7 }}"
+        )
+    };
+    let members = raise("'client:all'");
+    let servers = format!("for_each = 'server'\n{}", raise("'server:each'").replace('7', "1"));
+    let aggregator = raise("'aggregator-1'");
+
+    output(&procedure(THREE, &[&servers, &aggregator, &members]), 2, 0);
+    has(&output(&procedure(THREE, &[&members, &servers, &aggregator]), 1, 1), "nobody could write");
+}
+
+#[test]
+fn a_list_that_counts_a_newcomer_removes_nobody_unnoticed() {
+    let list = |clients: &str| {
+        format!("do.allow-clients = {{ node = ['server:all', 'aggregator:all'], {clients} }}\n{ROUNDS}")
+    };
+    let steps = [
+        "do.start = { node = 'client-5' }",
+        &list("clients = 'client:all', pending = 'client-5'"),
+        &list("clients = ['client-1', 'client-2', 'client-3', 'client-5']"),
+    ];
+    has(&output(&procedure(&format!("{THREE}\ndown = ['client-5']"), &steps), 1, 6), "client-4");
+}
+
+#[test]
+fn a_period_that_no_deployment_allows_is_a_slip() {
+    let set = "do.set-env = { node = 'server:all', env = { ZIPNET_ROUND_PERIOD = '75s' } }";
+    let restart = format!("for_each = 'server'\ndo.restart = {{ node = 'server:each' }}\n{ROUNDS}");
+    has(&output(&procedure(THREE, &[set, &restart]), 1, 6), "a deployment allows at most 30 s");
+}
+
+#[test]
 fn the_next_step_does_not_hide_a_wrong_order() {
     let statement = "do.publish-statement = { operator = 'server-3', servers = 'server-3' }";
     let leave = "do = [{ retire = { node = 'server-4' } }, { wait = { for = '15s' } }, { stop = { node = 'server-4' } }]";

@@ -34,6 +34,18 @@ fn assert_contains(actual: &Value, expected: &Value, path: &str) {
     }
 }
 
+/// The stored scenarios that leave something undeclared, of which their releases only warned, and what that is.
+const UNFINISHED: [(&str, &str); 8] = [
+    ("04-remove-server", "outdated-list"),
+    ("12-server-floor", "differing-settings"),
+    ("20-add-a-relay", "no-relay"),
+    ("short-coded", "stopped-node"),
+    ("operator-statements", "missing-edit"),
+    ("short-readers", "faulty-web-server"),
+    ("changed-descriptor", "weaker-setting"),
+    ("pending-member", "clients-pending"),
+];
+
 #[test]
 fn scenarios_of_every_release_run_and_mean_the_same() {
     for (release, count) in [
@@ -44,15 +56,22 @@ fn scenarios_of_every_release_run_and_mean_the_same() {
         ("9ac9bf62", 2),
         ("4881d415", 3),
         ("5214ca64", 3),
+        ("scenario-2", 2),
     ] {
         let out = Folder::empty(&format!("stored-formats-{release}")).0;
         let mut run =
             fixtures(release).command("run scenarios --seed 0 --check-determinism 0 --format json --out");
-        let runs = json_runs(&Said::of(run.arg(&out)).exits(0).out);
+        let runs = json_runs(&Said::of(run.arg(&out)).out);
         assert_eq!(runs.len(), count);
         for run in runs {
-            assert_eq!(run["verdict"], "held");
             let file = Path::new(run["scenario"].as_str().unwrap());
+            if let Some((_, kind)) = UNFINISHED.iter().find(|(name, _)| file.file_stem().unwrap() == *name) {
+                assert_eq!(run["failure"]["property"], "nothing-left-behind", "{release}: {run}");
+                has(run["failure"]["detail"].as_str().unwrap(), &format!("{kind}: "));
+            } else {
+                assert_eq!(run["verdict"], "held", "{release}: {run}");
+            }
+
             // The resolved scenario spells out every default. Its tuning is drawn, not read from the file.
             let actual =
                 fs::read_to_string(out.join(file.with_extension("")).join("0/scenario.toml")).unwrap();
@@ -180,6 +199,15 @@ fn result_lines_are_merged_to_the_same_totals() {
             assert_contains(&json_lines(&rewritten).into(), &json_lines(line).into(), "run");
         }
     }
+}
+
+#[test]
+fn former_prefixes_are_merged_but_not_run() {
+    let release = fixtures("5214ca64");
+    let merged = json_runs(&release.exits("merge prefixes/results.jsonl --format json", 0).out);
+    let path = "strict:metered:scenarios/short-deployed.toml";
+    assert_eq!(merged[0]["scenario"], path);
+    has(&release.exits(&format!("run {path}"), 78).err, "this prefix is gone");
 }
 
 /// The lines of the results in a folder, after they were read and written again without a loss.

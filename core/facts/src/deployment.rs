@@ -13,6 +13,9 @@ use crate::variable::SEND_DELAY_MOST;
 /// The interval between rounds.
 pub const ROUND_PERIOD: &str = "7.5s";
 
+/// The default timeouts of `zipnet publish` and `zipnet wait` do not suit a longer period, and it would save little.
+pub const ROUND_PERIOD_MAX: Duration = Duration::from_secs(30);
+
 /// The mean number of rounds that a message waits. It is the [`send_delay_at`] that period.
 pub const SEND_DELAY: &str = "1";
 

@@ -3,9 +3,9 @@
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
 use crate::node::{Nodes, Which};
-use crate::omission::LeavesKind;
+use crate::omission::{LeavesKind, Omission};
 use crate::reader::{Place, Reader, Value};
-use crate::words::{Cause, Leftover};
+use crate::words::{Cause, Leftover, Word as _};
 
 /// What a scenario declares about its end.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub struct DeclaredLeftover {
     pub kind: LeavesKind,
     /// The nodes on which it is accepted, or `None` for all.
     pub node: Option<Nodes>,
+    /// The variable or descriptor's floor that a `weaker-setting` is limited to.
+    pub setting: Option<String>,
     /// There is no warning if it occurs in no seed.
     pub optional: bool,
 }
@@ -52,13 +54,13 @@ impl DeclaredLeftover {
     /// A leftover that may occur on any node, or not at all.
     #[must_use]
     pub fn optional(kind: Leftover) -> Self {
-        Self { kind: kind.into(), node: None, optional: true }
+        Self { kind: kind.into(), node: None, setting: None, optional: true }
     }
 
     /// Whether it is written as only the name of its kind.
     #[must_use]
     pub const fn is_plain(&self) -> bool {
-        self.node.is_none() && !self.optional
+        self.node.is_none() && self.setting.is_none() && !self.optional
     }
 }
 
@@ -69,14 +71,26 @@ impl Argument for DeclaredLeftover {
 
     fn read(reader: &mut Reader<'_>, value: &Value<'_>) -> Option<Self> {
         if !value.get_ref().is_table() {
-            return LeavesKind::read(reader, value).map(|kind| Self { kind, node: None, optional: false });
+            return LeavesKind::read(reader, value).map(|kind| Self {
+                kind,
+                node: None,
+                setting: None,
+                optional: false,
+            });
         }
         let mut body = Body::of(reader, value, "a table with `kind`")?;
-        let kind = body.take("kind", None);
+        let kind = body.take::<LeavesKind>("kind", None);
         let node = body.take::<Option<Nodes>>("node", None);
+        let setting = body.take::<Option<String>>("setting", None);
         let optional = body.take::<Option<bool>>("optional", None);
         body.finish();
-        let (kind, node, optional) = (kind?, node?, optional?.unwrap_or(false));
+        let (kind, node, setting, optional) = (kind?, node?, setting?, optional?.unwrap_or(false));
+
+        if setting.is_some() && kind != Omission::WeakerSetting.into() {
+            let expected = "`setting` only with the kind `weaker-setting`";
+            reader.error(Kind::UnknownKey, value.span(), expected, format!("`{}`", kind.name()));
+            return None;
+        }
         for node in node.iter().flat_map(|nodes| &nodes.0) {
             let expected = match (kind, node.which) {
                 (
@@ -91,13 +105,14 @@ impl Argument for DeclaredLeftover {
             reader.error(Kind::UnknownNode, value.span(), expected, format!("`{node}`"));
             return None;
         }
-        Some(Self { kind, node, optional })
+        Some(Self { kind, node, setting, optional })
     }
 
     fn write(&self) -> Option<String> {
         let kind = self.kind.write()?;
         let node = self.node.write().map(|nodes| format!(", node = {nodes}")).unwrap_or_default();
+        let setting = self.setting.write().map(|name| format!(", setting = {name}")).unwrap_or_default();
         let optional = if self.optional { ", optional = true" } else { "" };
-        Some(if self.is_plain() { kind } else { format!("{{ kind = {kind}{node}{optional} }}") })
+        Some(if self.is_plain() { kind } else { format!("{{ kind = {kind}{node}{setting}{optional} }}") })
     }
 }

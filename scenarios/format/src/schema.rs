@@ -162,6 +162,7 @@ fn leftovers() -> Json {
     let table = object(&[
         ("kind", names::<LeavesKind>(), true),
         ("node", nodes(), false),
+        ("setting", sentence(), false),
         ("optional", bool::shape().schema(), false),
     ]);
     json!({ "type": "array", "items": { "anyOf": [LeavesKind::shape().schema(), table] }, "minItems": 1 })

@@ -1,13 +1,14 @@
 //! Measures the gaps between rounds, finds the step behind each, and bounds them in schema 2.
 //!
 //! A round that was open during an action may still be finalized. So the steps behind a gap are those that have acted
-//! since the round before the gap *opened*.
+//! since the round before the gap *opened*. A round in which no member may write ends no gap.
 
 use core::time::Duration;
 
 use zipnet_core::types::time::Time;
-use zipnet_facts::variable::{CADENCE, ROUND_DEADLINE, ROUND_PERIOD};
+use zipnet_facts::variable::{CADENCE, MIN_PARTICIPANTS, ROUND_DEADLINE, ROUND_PERIOD};
 use zipnet_reports_format::{Class, Verdict};
+use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{Schema, Step};
 use zipnet_scenarios_format::value::Span;
 
@@ -16,7 +17,7 @@ use crate::failure::{EarlyEnd, Failures, Finding, Past};
 use crate::site::Site;
 use crate::site::cast::Cast;
 use crate::site::effective::Effective;
-use crate::state::Progress;
+use crate::state::{Machines, Progress};
 
 const NAME: &str = "short-pauses";
 const SENTENCE: &str = "Rounds pause for long only where a step declares it.";
@@ -26,6 +27,8 @@ pub(crate) struct Pauses<'a> {
     steps: Vec<StepTimes<'a>>,
     /// By deployment: how many of its rounds have been looked at.
     rounds_seen: Vec<usize>,
+    /// By deployment: the gap since its last round, as far as it is known.
+    open_gaps: Vec<Option<Gap>>,
     /// When a mild fault was last active.
     excused_until: Time,
     /// Whether a mild fault may still delay the current step.
@@ -47,6 +50,8 @@ struct Gap {
     last_opened: Time,
     from: Time,
     to: Time,
+    /// Whether rounds went on in which members could send only cover traffic.
+    has_idle_rounds: bool,
 }
 
 /// A gap that is longer than its steps allow.
@@ -81,6 +86,7 @@ impl<'a> Pauses<'a> {
         Self {
             steps: Vec::new(),
             rounds_seen: vec![0; cast.deployments().len()],
+            open_gaps: vec![None; cast.deployments().len()],
             excused_until: Time::default(),
             is_disturbed: false,
         }
@@ -103,14 +109,14 @@ impl<'a> Pauses<'a> {
     }
 
     /// The steps whose changes no whole round of this deployment has followed yet.
-    pub(crate) fn unconfirmed_steps<S: Site>(&self, cluster: &Cluster<S>, home: usize) -> Vec<&'a Step> {
-        let last_opened = cluster.observed().rounds().began_at(home).last().copied().unwrap_or_default();
+    pub(crate) fn unconfirmed_steps(&self, home: usize) -> Vec<&'a Step> {
+        let last_opened = self.open_gaps[home].map(|gap| gap.last_opened).unwrap_or_default();
         self.changers(last_opened, Time::NEVER).map(|index| self.steps[index].step).collect()
     }
 
     /// Whether one of those steps declares a pause above the bound.
-    pub(crate) fn is_declared<S: Site>(&self, cluster: &Cluster<S>, home: usize) -> bool {
-        longest_declared(self.unconfirmed_steps(cluster, home).into_iter()) > bound(cluster.cast())
+    pub(crate) fn is_declared(&self, cast: &Cast, home: usize) -> bool {
+        longest_declared(self.unconfirmed_steps(home).into_iter()) > bound(cast)
     }
 
     // Mild faults.
@@ -140,15 +146,23 @@ impl<'a> Pauses<'a> {
     pub(crate) fn measure_closed_gaps<S: Site>(
         &mut self,
         cluster: &Cluster<S>,
+        machines: &Machines,
         progress: &mut Progress<'_>,
     ) -> Option<LongPause<'a>> {
         let rounds = cluster.observed().rounds();
         for home in 0..self.rounds_seen.len() {
             let finalized = rounds.finalized_at(home);
             let seen = core::mem::replace(&mut self.rounds_seen[home], finalized.len());
-            for index in seen.max(1)..finalized.len() {
-                let last_opened = rounds.began_at(home)[index - 1];
-                let gap = Gap { last_opened, from: finalized[index - 1], to: finalized[index] };
+            for (opening, &at) in rounds.openings(home).iter().zip(finalized).skip(seen) {
+                let open_gap = &mut self.open_gaps[home];
+                if lowest_floor_of_writers(cluster, machines, home).is_some_and(|floor| floor > opening.floor)
+                {
+                    open_gap.iter_mut().for_each(|gap| gap.has_idle_rounds = true);
+                    continue;
+                }
+
+                let next = Gap { last_opened: opening.at, from: at, to: at, has_idle_rounds: false };
+                let Some(gap) = open_gap.replace(next).map(|gap| Gap { to: at, ..gap }) else { continue };
                 let Some(cause) = self.cause_of(gap) else { continue };
                 progress.record_pause(cause, self.length(gap));
 
@@ -164,15 +178,14 @@ impl<'a> Pauses<'a> {
 
     /// Called when the run ends. An instance whose servers have made way for another's is not pausing.
     pub(crate) fn measure_open_gaps<S: Site>(&self, cluster: &Cluster<S>, progress: &mut Progress<'_>) {
-        let rounds = cluster.observed().rounds();
         let homes = 0..self.rounds_seen.len();
         let has_servers = |home: &usize| !cluster.running_servers(*home).is_empty();
         let is_any_running = homes.clone().any(|home| has_servers(&home));
 
         for home in homes.filter(|home| has_servers(home) || !is_any_running) {
-            let Some(&last_opened) = rounds.began_at(home).last() else { continue };
-            let Some(&from) = rounds.finalized_at(home).last() else { continue };
-            let gap = Gap { last_opened, from, to: cluster.now() };
+            let Some(gap) = self.open_gaps[home].map(|gap| Gap { to: cluster.now(), ..gap }) else {
+                continue;
+            };
             if let Some(cause) = self.cause_of(gap) {
                 progress.record_pause(cause, self.length(gap));
             }
@@ -219,8 +232,13 @@ impl<'a> Pauses<'a> {
 
 impl LongPause<'_> {
     pub(crate) fn failure<S: Site>(&self, failures: &Failures<'_, S>) -> EarlyEnd {
+        let what = if self.gap.has_idle_rounds {
+            "every member's floor of participants was above that of the rounds, so nobody could write"
+        } else {
+            "no round was finalized"
+        };
         let summary = format!(
-            "no round was finalized for {} s after the step {}, and {} s are allowed{}",
+            "{what} for {} s after the step {}, and {} s are allowed{}",
             self.length.as_millis().div_ceil(1_000),
             self.step.id,
             self.limit.as_secs(),
@@ -231,6 +249,17 @@ impl LongPause<'_> {
             .of_class(Class::of(NAME));
         failures.looking_back(finding, Past::Pause { from: self.gap.from, to: Some(self.gap.to) }).into()
     }
+}
+
+/// A member writes only in rounds that guarantee as many participants as it requires.
+fn lowest_floor_of_writers<S: Site>(cluster: &Cluster<S>, machines: &Machines, home: usize) -> Option<u32> {
+    let cast = cluster.cast();
+    let writers = cluster.running(home, Role::Client).into_iter().filter(|client| !cast.reads(*client));
+    let floor = |client| {
+        let described = machines.of(client).descriptor_terms.as_ref().map(|([.., floor], _)| *floor);
+        cast.value_in_use(client, MIN_PARTICIPANTS).number().max(described).unwrap_or(1)
+    };
+    writers.map(floor).min()
 }
 
 fn longest_declared<'a>(steps: impl Iterator<Item = &'a Step>) -> Duration {

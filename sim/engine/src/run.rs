@@ -196,7 +196,7 @@ impl<'a, S: Site> Run<'a, S> {
         if self.faults.has_mild_injection() {
             self.pauses.excuse_until(self.cluster.now());
         }
-        match self.pauses.measure_closed_gaps(&self.cluster, &mut self.progress) {
+        match self.pauses.measure_closed_gaps(&self.cluster, &self.machines, &mut self.progress) {
             Some(pause) => Err(pause.failure(&self.failures())),
             None => Ok(()),
         }

@@ -26,7 +26,7 @@ words! {
         ///
         /// A node that has never started, or that a step has left stopped, does not count.
         DifferingBinaries = "differing-binaries",
-        /// Steps have left a duration that differs from its default by a factor of 50 or more.
+        /// Steps have left a duration that differs from its default by a factor of 50 or more, or a period above 30 s.
         ///
         /// The same name is reported if a node's `ZIPNET_ROUND_DEADLINE` is below 1 s and at least ten rounds were
         /// abandoned since the last finalized one. A node that has never started, or that a step has left stopped, does
@@ -70,7 +70,7 @@ words! {
         ArchiveOutage = "archive-outage",
         /// A step's partition still separates two running nodes.
         Partition = "partition",
-        /// At least 20 messages had an outcome before the final checks, and none landed.
+        /// At least 20 messages had an outcome before the final checks, and none landed or reached a reader.
         LostMessages = "lost-messages",
         /// Nodes differ in a list of peers that they should share, such as an allow-list.
         DifferingLists = "differing-lists",

@@ -1,5 +1,6 @@
 //! Changes the statements, descriptors and allow-lists of a hardened deployment.
 
+use zipnet_node::config::ClientList;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role};
 use zipnet_scenarios_format::scenario::Floors;
 
@@ -102,7 +103,8 @@ pub(super) async fn allow_clients<S: Site>(
         let were_admitted = run.cluster.cast().allow_list(node, Role::Client).unwrap_or_default();
         let were_pending = run.cluster.cast().pending_clients(node);
         let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending);
-        run.machines.write_client_list(node, &were_admitted, &list.admitted());
+        let old = ClientList { counted: &were_admitted - &were_pending, pending: were_pending.clone() };
+        run.machines.write_client_list(node, &old, &list);
 
         effects.push(run.effect_of().allow_list(node, Role::Client, &were_admitted, &list.admitted()));
         if list.pending != were_pending {

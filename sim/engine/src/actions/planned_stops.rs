@@ -37,7 +37,7 @@ pub(super) fn check<S: Site>(run: &Run<'_, S>, nodes: &[NodeId]) -> StepResult {
     for home in 0..cluster.cast().deployments().len() {
         let mut servers = cluster.running_servers(home);
         servers.retain(|server| nodes.contains(server));
-        if servers.is_empty() || run.pauses.is_declared(cluster, home) {
+        if servers.is_empty() || run.pauses.is_declared(cluster.cast(), home) {
             continue;
         }
 
@@ -80,9 +80,13 @@ fn missing_wait<S: Site>(run: &Run<'_, S>, home: usize, stopped: &[NodeId]) -> O
     ))
 }
 
-/// Whether a server has seen a leader or a round since its start.
+/// Whether a server has seen a round since its start, or else knows a leader that counts its vote.
 fn is_back<S: Site>(cluster: &Cluster<S>, server: NodeId) -> bool {
     let observed = cluster.node(server);
     let has_round = observed.log().count_since_start("round-finalized") > 0;
-    cluster.is_up(server) && (has_round || observed.known_leader().is_some())
+
+    let leader = observed.known_leader().and_then(|leader| cluster.cast().node_of(&leader));
+    let members = leader.and_then(|leader| cluster.node(leader).members());
+    let has_vote = members.is_some_and(|members| cluster.lost_votes(members).all(|lost| lost != server));
+    cluster.is_up(server) && (has_round || has_vote)
 }

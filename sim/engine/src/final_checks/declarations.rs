@@ -29,15 +29,18 @@ pub(super) fn note_items(cast: &Cast, declared: &End, notes: &[Note], effects: &
     };
 
     for entry in declared.leaves.iter().filter(|entry| !entry.optional) {
-        let of_kind = Vec::from_iter(notes.iter().filter(|note| note.kind == entry.kind));
+        let of_kind = Vec::from_iter(notes.iter().filter(|note| note.matches(entry)));
+        let kind = entry.kind.name();
+        let name =
+            entry.setting.as_ref().map_or_else(|| kind.to_owned(), |setting| format!("{kind} {setting}"));
         let Some(references) = &entry.node else {
-            record(entry.kind.name(), !of_kind.is_empty());
+            record(&name, !of_kind.is_empty());
             continue;
         };
         for reference in &references.0 {
             let nodes = cast.matching(reference);
             let has_occurred = of_kind.iter().any(|note| nodes.iter().any(|node| note.concerns(*node)));
-            record(&format!("{} on {reference}", entry.kind.name()), has_occurred);
+            record(&format!("{name} on {reference}"), has_occurred);
         }
     }
 }
@@ -46,9 +49,9 @@ pub(super) fn note_items(cast: &Cast, declared: &End, notes: &[Note], effects: &
 pub(super) fn entries<'a>(cast: &Cast, notes: &[Note], causes: impl Iterator<Item = &'a str>) -> Vec<String> {
     let mut by_kind = BTreeMap::<_, BTreeSet<NodeId>>::new();
     for note in notes {
-        by_kind.entry(note.kind).or_default().extend(note.undeclared(&BTreeSet::new()));
+        by_kind.entry((note.kind, note.setting)).or_default().extend(note.undeclared(&BTreeSet::new()));
     }
-    let leaves = by_kind.iter().map(|(kind, nodes)| entry(cast, kind.name(), nodes));
+    let leaves = by_kind.iter().map(|((kind, setting), nodes)| entry(cast, kind.name(), *setting, nodes));
 
     let mut lines = list("leaves", leaves.collect());
     lines.extend(list("causes", causes.map(|name| format!("\"{name}\"")).collect()));
@@ -73,18 +76,19 @@ fn list(key: &str, entries: Vec<String>) -> Vec<String> {
     }
 }
 
-/// An entry with several nodes would not fit on a line.
-fn entry(cast: &Cast, kind: &str, nodes: &BTreeSet<NodeId>) -> String {
+/// An entry with several nodes, or with a node and a setting, would not fit on a line.
+fn entry(cast: &Cast, kind: &str, setting: Option<&str>, nodes: &BTreeSet<NodeId>) -> String {
     let names = Vec::from_iter(nodes.iter().map(|node| format!("\"{}\"", cast.name(*node))));
-    match names.as_slice() {
-        [name] => format!("{{ kind = \"{kind}\", node = {name} }}"),
+    match (setting, names.as_slice()) {
+        (Some(setting), _) => format!("{{ kind = \"{kind}\", setting = \"{setting}\" }}"),
+        (None, [name]) => format!("{{ kind = \"{kind}\", node = {name} }}"),
         _ => format!("\"{kind}\""),
     }
 }
 
 fn unless_declared(cast: &Cast, declared: &End, mut note: Note) -> Option<Note> {
     let mut named = BTreeSet::new();
-    for entry in declared.leaves.iter().filter(|entry| entry.kind == note.kind) {
+    for entry in declared.leaves.iter().filter(|entry| note.matches(entry)) {
         // An entry without nodes covers all.
         let references = entry.node.as_ref()?;
         named.extend(references.0.iter().flat_map(|reference| cast.matching(reference)));

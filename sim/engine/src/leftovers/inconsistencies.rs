@@ -3,6 +3,8 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use zipnet_facts::deployment::ROUND_PERIOD_MAX;
+use zipnet_facts::variable::Holds;
 use zipnet_facts::{Variable, duration, variable};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::words::{Disk, Hosting, Leftover, Platform, Word};
@@ -193,20 +195,27 @@ fn unusual_durations(survey: &Survey<'_>) -> Vec<Note> {
 
     let mut notes = Vec::new();
     for ((name, value), mut nodes) in grouped(settings) {
-        let Some(default) = Variable::named(name).and_then(Variable::default) else { continue };
+        let Some(variable) = Variable::named(name).filter(|variable| variable.holds == Holds::Time) else {
+            continue;
+        };
         nodes.retain(|node| cast.deployment(*node).env_of(cast.get(*node).role).get(name) != Some(value));
-        if !nodes.is_empty() && are_far_apart(value, default) {
-            let text =
-                format!("{name} is {value} on {}, far from its default of {default}", cast.names(&nodes));
+        if let Some(objection) = objection_to(variable, value).filter(|_| !nodes.is_empty()) {
+            let text = format!("{name} is {value} on {}, {objection}", cast.names(&nodes));
             notes.push(Note::on(Leftover::UnusualDuration, nodes, text));
         }
     }
     notes
 }
 
-/// Whether both are durations, and one is many times the other.
-fn are_far_apart(one: &str, other: &str) -> bool {
-    let Ok(one) = duration::parse(one) else { return false };
-    let Ok(other) = duration::parse(other) else { return false };
-    one.min(other).saturating_mul(FAR_FROM_DEFAULT) <= one.max(other)
+/// Why a duration looks like a slip, if it does.
+fn objection_to(variable: &Variable, value: &str) -> Option<String> {
+    let time = duration::parse(value).ok()?;
+    if variable.name == variable::ROUND_PERIOD && time > ROUND_PERIOD_MAX {
+        return Some(format!("but a deployment allows at most {} s", ROUND_PERIOD_MAX.as_secs()));
+    }
+
+    let default = variable.default()?;
+    let usual = duration::parse(default).ok()?;
+    let is_far = time.min(usual).saturating_mul(FAR_FROM_DEFAULT) <= time.max(usual);
+    is_far.then(|| format!("far from a node's default of {default}"))
 }

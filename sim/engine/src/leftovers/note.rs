@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_scenarios_format::scenario::LeavesKind;
+use zipnet_scenarios_format::scenario::{DeclaredLeftover, LeavesKind};
 
 use crate::site::cast::NodeId;
 
@@ -10,6 +10,8 @@ use crate::site::cast::NodeId;
 pub(crate) struct Note {
     pub(crate) kind: LeavesKind,
     pub(crate) text: String,
+    /// The variable or floor that it is about, as a declaration names it.
+    pub(crate) setting: Option<&'static str>,
     /// The nodes that it is about, in several groups if it is a conflict.
     sides: Vec<Vec<NodeId>>,
 }
@@ -17,7 +19,7 @@ pub(crate) struct Note {
 impl Note {
     /// Something is wrong on each of these nodes.
     pub(crate) fn on(kind: impl Into<LeavesKind>, nodes: Vec<NodeId>, text: String) -> Self {
-        Self { kind: kind.into(), text, sides: vec![nodes] }
+        Self { kind: kind.into(), text, setting: None, sides: vec![nodes] }
     }
 
     /// Groups of nodes are in conflict, and any one of them may be right.
@@ -26,7 +28,12 @@ impl Note {
         sides: impl IntoIterator<Item = Vec<NodeId>>,
         text: String,
     ) -> Self {
-        Self { kind: kind.into(), text, sides: sides.into_iter().collect() }
+        Self { kind: kind.into(), text, setting: None, sides: sides.into_iter().collect() }
+    }
+
+    /// Whether an entry has its kind and setting, whichever nodes it names.
+    pub(crate) fn matches(&self, entry: &DeclaredLeftover) -> bool {
+        entry.kind == self.kind && (entry.setting.is_none() || entry.setting.as_deref() == self.setting)
     }
 
     pub(crate) fn concerns(&self, node: NodeId) -> bool {

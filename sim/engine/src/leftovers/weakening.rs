@@ -30,7 +30,10 @@ pub(super) fn weaker_settings(survey: &Survey<'_>) -> Vec<Note> {
     let mut notes = Vec::new();
     for (Weakening { setting, old, new }, nodes) in grouped(found.into_iter()) {
         let text = format!("{setting} on {} was {old} at the start, and is {new}", survey.cast.names(&nodes));
-        notes.push(Note::on(Omission::WeakerSetting, nodes, text));
+        let mut note = Note::on(Omission::WeakerSetting, nodes, text);
+        // A floor is called "the descriptor's NAME".
+        note.setting = setting.rsplit(' ').next();
+        notes.push(note);
     }
     notes
 }

@@ -22,8 +22,8 @@ pub(crate) struct Rounds {
     finalized: BTreeSet<(LogId, Round)>,
     /// By deployment: when rounds were finalized, oldest first.
     finalized_at: LiteMap<usize, Vec<Time>>,
-    /// By deployment: when each of those rounds had opened.
-    began_at: LiteMap<usize, Vec<Time>>,
+    /// By deployment: how each of those rounds had opened.
+    openings: LiteMap<usize, Vec<Opening>>,
     /// The logs that have finalized rounds, oldest first.
     logs: Vec<UsedLog>,
     last: Option<LastRound>,
@@ -42,6 +42,15 @@ pub(crate) struct OpenedRound {
     pub(crate) round: Round,
     pub(crate) header: Digest,
     roster: Vec<PeerId>,
+    floor: u32,
+}
+
+/// How a finalized round had opened.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Opening {
+    pub(crate) at: Time,
+    /// The fewest participants that its header guarantees.
+    pub(crate) floor: u32,
 }
 
 /// A log in which a round was finalized.
@@ -79,14 +88,14 @@ impl Rounds {
         self.finalized_at.get(&home).map_or(&[], Vec::as_slice)
     }
 
-    /// When each of the rounds of [`Self::finalized_at`] had opened.
-    pub(crate) fn began_at(&self, home: usize) -> &[Time] {
-        self.began_at.get(&home).map_or(&[], Vec::as_slice)
+    /// One for each of the rounds of [`Self::finalized_at`].
+    pub(crate) fn openings(&self, home: usize) -> &[Opening] {
+        self.openings.get(&home).map_or(&[], Vec::as_slice)
     }
 
     /// Whether a round that opened at this time or later has been finalized. Only such a round shows that rounds go on.
     pub(crate) fn has_whole_round_since(&self, home: usize, time: Time) -> bool {
-        self.began_at(home).last().is_some_and(|began| *began >= time)
+        self.openings(home).last().is_some_and(|opening| opening.at >= time)
     }
 
     pub(crate) fn logs(&self) -> &[UsedLog] {
@@ -128,7 +137,9 @@ impl Rounds {
     pub(super) fn apply(&mut self, reporter: &ObservedNode, sequence: u64, now: Time, fact: &Fact) {
         let home = reporter.home();
         match fact {
-            Fact::RoundOpened { log, round, header, servers, .. } if !self.headers.contains_key(header) => {
+            Fact::RoundOpened { log, round, header, servers, min_participants, .. }
+                if !self.headers.contains_key(header) =>
+            {
                 self.headers.insert(*header, self.opened.len());
                 self.open.insert(home, *header);
                 self.opened.push(OpenedRound {
@@ -139,6 +150,7 @@ impl Rounds {
                     round: *round,
                     header: *header,
                     roster: servers.clone(),
+                    floor: *min_participants,
                 });
             }
             Fact::RoundLive { header, .. } => {
@@ -188,8 +200,10 @@ impl Rounds {
             return;
         }
         self.finalized_at.entry(home).or_default().push(now);
-        let began = self.headers.get(&end.header).map_or(now, |index| self.opened[*index].at);
-        self.began_at.entry(home).or_default().push(began);
+        let opened = self.headers.get(&end.header).map(|index| &self.opened[*index]);
+        let unseen = Opening { at: now, floor: end.participants };
+        let opening = opened.map_or(unseen, |opened| Opening { at: opened.at, floor: opened.floor });
+        self.openings.entry(home).or_default().push(opening);
 
         // The logs of real processes can arrive out of order.
         if self.last.is_none_or(|last| last.at <= now) {

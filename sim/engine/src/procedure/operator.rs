@@ -45,7 +45,7 @@ pub(super) async fn take_time<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     }
 
     // Once a whole round has followed the last change, a longer absence would show nothing more.
-    while run.now() < returns && !run.pauses.unconfirmed_steps(&run.cluster, MAIN).is_empty() {
+    while run.now() < returns && !run.pauses.unconfirmed_steps(MAIN).is_empty() {
         run.wait_briefly().await?;
     }
     Ok(())
@@ -64,10 +64,10 @@ fn draw_delay_ms(random: &mut Random, bound: Duration) -> u64 {
 fn must_hurry<S: Site>(run: &Run<'_, S>) -> bool {
     let cluster = &run.cluster;
     let is_missing = |node| cluster.cast().is_kept_down(node) && !cluster.observed().is_retired(node);
-    let mut actions = run.pauses.unconfirmed_steps(cluster, MAIN).into_iter().flat_map(|step| &step.acts);
+    let mut actions = run.pauses.unconfirmed_steps(MAIN).into_iter().flat_map(|step| &step.acts);
 
     !cluster.has_had_round(MAIN)
-        || run.pauses.is_declared(cluster, MAIN)
+        || run.pauses.is_declared(cluster.cast(), MAIN)
         || (0..cluster.cast().len()).any(is_missing)
         || actions.any(|action| action.verb.is_incident())
 }

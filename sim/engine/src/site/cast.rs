@@ -334,6 +334,11 @@ impl Cast {
         Some(self.named(text).into_iter().map(|node| self.peer(node)).collect())
     }
 
+    /// The value that a variable had when the latest process of a node started.
+    pub(crate) fn value_in_use(&self, node: NodeId, variable: &str) -> Effective<'_> {
+        Effective::of(&self.get(node).started_with, variable)
+    }
+
     /// The nodes that a variable names for the next process of a node.
     pub(crate) fn given_list(&self, node: NodeId, variable: &str) -> Vec<NodeId> {
         self.settings(node).get(variable).map_or_else(Vec::new, |text| self.named(text))

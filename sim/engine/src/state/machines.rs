@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_node::config::ClientList;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
 use zipnet_scenarios_format::words::{Disk, Hosting, Platform};
@@ -122,14 +123,16 @@ impl Machines {
         &mut self.peer_lists
     }
 
-    pub(crate) fn write_client_list(&mut self, node: NodeId, old: &BTreeSet<PeerId>, new: &BTreeSet<PeerId>) {
+    pub(crate) fn write_client_list(&mut self, node: NodeId, old: &ClientList, new: &ClientList) {
+        let counts_another = !new.counted.is_subset(&old.counted);
+        let (old, new) = (old.admitted(), new.admitted());
         let machine = &mut self.machines[node];
         machine.written_allow_lists.insert(Role::Client);
 
         machine.removed_clients.retain(|client| !new.contains(client));
-        // A list that admits a client has more likely forgotten a member than removed it.
-        if new.is_subset(old) {
-            machine.removed_clients.extend(old.difference(new));
+        // A list that admits or counts another client has more likely forgotten a member than removed it.
+        if new.is_subset(&old) && !counts_another {
+            machine.removed_clients.extend(old.difference(&new));
         }
     }
 

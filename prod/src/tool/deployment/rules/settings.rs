@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use zipnet_core::server::MaxAbsent;
 use zipnet_facts::Variable;
+use zipnet_facts::deployment::ROUND_PERIOD_MAX;
 use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
     GroupSize, KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST,
@@ -49,13 +50,10 @@ pub(crate) const SHARED: [Shared; 4] = [
     Shared {
         variable: ROUND_PERIOD,
         flag: "round-period",
-        parse: |text| duration(text, Duration::from_secs(1)..=PERIOD_MAX, "from 1s to 30s"),
+        parse: |text| duration(text, Duration::from_secs(1)..=ROUND_PERIOD_MAX, "from 1s to 30s"),
         help: "Interval between rounds, on all servers",
     },
 ];
-
-/// The default timeouts of `zipnet publish` and `zipnet wait` do not suit a longer period, and it would save little.
-const PERIOD_MAX: Duration = Duration::from_secs(30);
 
 fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Result<String, String> {
     if let Some(ambiguity) = Ambiguity::of(text) {

@@ -18,7 +18,7 @@ pub(super) fn is_undisturbed<S: Site>(run: &Run<'_, S>) -> bool {
     let is_recent = cluster.now().since(last_round) < pauses::bound(cluster.cast()) / 2;
 
     is_recent
-        && run.pauses.unconfirmed_steps(cluster, MAIN).is_empty()
+        && run.pauses.unconfirmed_steps(MAIN).is_empty()
         && run.faults.partitions().next().is_none()
         && (0..cluster.cast().len()).all(|node| !cluster.node(node).is_byzantine())
 }
