@@ -152,7 +152,7 @@ mod tests {
             ("runbook", "runbooks"),
             ("misues", "misuse"),
             ("cold-strat", "runbooks/01-cold-start"),
-            ("cold", "runbooks/01-cold-start"),
+            ("stuck", "runbooks/11-stuck-rounds"),
         ] {
             assert_eq!(find(name).unwrap_err().candidates, [meant], "{name}");
         }

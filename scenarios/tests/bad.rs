@@ -181,7 +181,7 @@ impl Case {
 #[test]
 fn each_slip_is_named_where_it_stands() {
     let table = [
-        Edit("schema = 1", "schema = 2").reports(Kind::OutOfRange, (1, 10)).says("from 1 to 1", "2"),
+        Edit("schema = 1", "schema = 3").reports(Kind::OutOfRange, (1, 10)).says("from 1 to 2", "3"),
         Edit("tags =", "tag =")
             .reports(Kind::UnknownKey, (3, 1))
             .says("one of the keys", "`tag`")

@@ -175,6 +175,9 @@ ZIPNET_MIN_PARTICIPANTS = "2"
 id = "clients"
 say = "The clients start."
 do = [{ start = { node = "client:all", bootstrap = "server:any" } }, { wait = { for = "10s" } }]
+
+[strict]
+ends_stalled = "The run also passes without the clients."
 "#;
     here.write(
         "a.toml",

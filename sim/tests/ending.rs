@@ -254,7 +254,7 @@ stop = { node = 'aggregator-2' }";
     let one = declared.replace("'weaker-setting'", "{ kind = 'weaker-setting', setting = 'min_operators' }");
     let failure = failure_of("weaker", steps, &one);
     has(&failure, "{ kind = \"weaker-setting\", setting = \"ZIPNET_CADENCE\" }");
-    assert!(!failure.contains("min_operators"), "{failure}");
+    assert!(!failure.contains("min_operators on"), "{failure}");
 }
 
 #[test]
@@ -278,7 +278,7 @@ fn a_missing_clean_up_is_named() {
     let rotate = "{ set-env = { node = 'server:all', env = { ZIPNET_COMMITTEE_SECRET = 'secret:new' } } }, \
                   { restart = { node = 'server:all' } }, { wait = { for = '60s' } }";
     for (kind, topology, table, change, clean_up) in [
-        ("not-wiped", "", "", retire, "{ wipe = { node = 'server-3' } }"),
+        ("not-wiped", "", "[strict]\nleaves = ['few-voters']", retire, "{ wipe = { node = 'server-3' } }"),
         ("unused-image", "image = 'v1'", "", boot, "{ admit = { images = ['v2'] } }"),
         (
             "log-not-ended",

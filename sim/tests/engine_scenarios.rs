@@ -58,6 +58,8 @@ do = [
 ]
 until.log-event = { node = "server-1", event = "round-finalized", since = "start", within = "90s" }
 check.metric = { node = "server-1", name = "zipnet_min_participants", equals = 2 }
+[strict]
+leaves = ["ignored-setting", "differing-settings", "weaker-setting"]
 "#;
     let line = in_guests("guest-setting", step);
     assert_eq!(verdict(&line), "held", "{line}");
@@ -79,6 +81,9 @@ fn a_guest_with_a_new_binary_needs_a_new_manifest() {
     let step = r#"
 do = [{ upgrade = { node = "server-1" } }, { restart = { node = "server-1" } }]
 until.refused = { node = "server-1", reason = "measurement-unknown" }
+[strict]
+ends_stalled = "No manifest admits the new image."
+leaves = ["differing-binaries", "manifest-mismatch"]
 "#;
     let line = in_guests("guest-binary", step);
     assert_eq!(verdict(&line), "held", "{line}");
@@ -234,7 +239,8 @@ fn what_a_server_refuses_lasts_as_long_as_its_disk() {
         )
     };
     let kept = "until.rounds-finalized = { count = 20, within = \"150s\" }\n\
-                check.registry = { servers = 3, clients = 3 }\n";
+                check.registry = { servers = 3, clients = 3 }\n\
+                [strict]\nleaves = ['refused-client']\ncauses = ['barred', 'connect-timeout', 'maybe-unlisted']\n";
     let lost = "until.registered = { servers = 3, clients = 4, within = \"240s\" }\n";
     let wipe = "{ wipe = { node = \"server-3\" } },";
     for (name, steps) in
@@ -281,6 +287,9 @@ do.wait = { for = "20s" }
 id = "calm"
 say = "Nothing happens."
 do.wait = { for = "60s" }
+
+[strict]
+causes = ["another-aggregator"]
 "#;
     let path = scenario("anew", more);
     let two = std::fs::read_to_string(&path).unwrap();

@@ -65,7 +65,7 @@ until.voters = { count = 2, within = "5s" }"#;
     let said = first_lines(&folder.exits(RUN, 6).out);
     assert_says(&said, "not restarted after platform: server-2");
     assert_says(&said, "* collateral 2 days old");
-    assert_says(&said, "ZIPNET_FOLD_DEADLINE is 4ms on aggregator-1, far from its default");
+    assert_says(&said, "ZIPNET_FOLD_DEADLINE is 4ms on aggregator-1, far from a node's default");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn builtin_scenarios_are_selected_by_suite_or_name() {
     ] {
         assert_eq!(here.exits(arguments, 0).out.lines().count(), expected, "{arguments}");
     }
-    assert!(here.exits("list --builtin", 0).out.starts_with("runbooks/01-cold-start "));
+    assert!(here.exits("list --builtin", 0).out.starts_with("runbooks/01-cold-start"));
     has(&here.exits("run --builtin cold-strat", 78).err, "did you mean:\n    runbooks/01-cold-start\n");
     has(&here.exits("run --builtin crossed", 78).err, "matches several built-in scenarios");
     has(&here.exits("run --builtin --tag none", 4).err, "in --builtin runbooks has the tag none");
@@ -159,6 +159,7 @@ Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
  {17}\d+ events in all
  {17}\S+ simulated, \S+ of CPU time
+ {17}longest pause between rounds: \S+ s, after step \S+ \(seed \d\)
  {17}smallest anonymity set: \d+ clients?
  {17}every expectation held
 5 passed, 0 failed

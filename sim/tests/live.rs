@@ -45,7 +45,8 @@ impl Stage {
         let scenario = format!(
             "schema = 1\ntitle = \"A stage\"\nprose = \"Scripts in the place of nodes.\"\n\
              [topology]\nservers = 3\naggregators = 1\nclients = 1\n{steps}\n\
-             [strict]\nends_stalled = \"Scripts deliver no message.\"\n"
+             [strict]\nends_stalled = \"Scripts deliver no message.\"\n\
+             leaves = [{{ kind = 'not-restarted', optional = true }}, {{ kind = 'differing-binaries', optional = true }}]\n"
         );
         fs::write(stage.folder.join("scenario.toml"), scenario).unwrap();
         stage

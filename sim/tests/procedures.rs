@@ -184,7 +184,7 @@ fn the_next_step_does_not_hide_a_wrong_order() {
                     { allow-servers = { node = 'server:all', servers = ['server-1', 'server-2', 'server-3'] } }]";
 
     output(&procedure(FOUR, &[statement, leave, clean_up]), 3, 0);
-    has(&output(&procedure(FOUR, &[leave, statement, clean_up]), 3, 1), "45 s are allowed");
+    has(&output(&procedure(FOUR, &[leave, statement, clean_up]), 1, 1), "45 s are allowed");
 }
 
 #[test]
@@ -223,7 +223,10 @@ fn a_run_with_delays_and_mild_faults_replays_from_its_choices() {
     let trace = std::fs::read_dir(folder.0.join("traces")).unwrap().next().unwrap().unwrap().path();
     let choices = folder.exits(&format!("show {} --choices", trace.display()), 0).out;
     has_all(&choices, &["fault mild #0 kind=", "run operator #0"]);
-    folder.write("a.toml", format!("{choices}\n{}", folder.read("a.toml")));
+    folder.write(
+        "a.toml",
+        format!("choices = {:?}\n{}", Vec::from_iter(choices.lines()), folder.read("a.toml")),
+    );
     assert_eq!(run("")["chain"], drawn["chain"]);
 }
 

@@ -79,7 +79,8 @@ fn scenarios_of_every_release_run_and_mean_the_same() {
             let expected = fs::read_to_string(expected).unwrap();
             let tables = expected.split("\n\n").filter(|table| !table.starts_with("[tuning]"));
             let mut actual = actual.lines();
-            for line in tables.flat_map(str::lines) {
+            // `complete = true` asked for checks that every file now gets.
+            for line in tables.flat_map(str::lines).filter(|line| *line != "complete = true") {
                 assert!(actual.any(|actual| actual == line), "{release}/{}: lost `{line}`", file.display());
             }
         }
@@ -204,7 +205,7 @@ fn result_lines_are_merged_to_the_same_totals() {
 #[test]
 fn former_prefixes_are_merged_but_not_run() {
     let release = fixtures("5214ca64");
-    let merged = json_runs(&release.exits("merge prefixes/results.jsonl --format json", 0).out);
+    let merged = json_lines(&release.exits("merge prefixes/results.jsonl --format json", 0).out);
     let path = "strict:metered:scenarios/short-deployed.toml";
     assert_eq!(merged[0]["scenario"], path);
     has(&release.exits(&format!("run {path}"), 78).err, "this prefix is gone");

@@ -57,6 +57,13 @@ impl DeclaredLeftover {
         Self { kind: kind.into(), node: None, setting: None, optional: true }
     }
 
+    /// Its kind and setting, in words.
+    #[must_use]
+    pub fn subject(&self) -> String {
+        let kind = self.kind.name();
+        self.setting.as_ref().map_or_else(|| kind.to_owned(), |setting| format!("{kind} {setting}"))
+    }
+
     /// Whether it is written as only the name of its kind.
     #[must_use]
     pub const fn is_plain(&self) -> bool {

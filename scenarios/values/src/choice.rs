@@ -20,6 +20,9 @@ pub struct Choice {
 }
 
 impl Choice {
+    /// The subject of the mild faults. They have no time, because each begins before a step.
+    pub const MILD: &str = "mild";
+
     /// The value of an aspect, or `None` if it has its default.
     #[must_use]
     pub fn value(&self, aspect: Aspect) -> Option<u64> {
@@ -71,7 +74,7 @@ impl FromStr for Choice {
             let expected = || format!("a whole number from 0 to {} for `{aspect}`", aspect.max_value());
             choice.values.push((aspect, value.ok_or_else(expected)?));
         }
-        if concern == Concern::Fault && choice.value(Aspect::At).is_none() {
+        if concern == Concern::Fault && subject != Self::MILD && choice.value(Aspect::At).is_none() {
             return Err(format!("`{}`: when the fault is injected", Aspect::At));
         }
         Ok(choice)

@@ -9,7 +9,7 @@
 //! `declarations` applies the file's `[end]` to the findings, and writes the entries that would declare the others.
 
 use zipnet_reports_format::{Class, Verdict};
-use zipnet_scenarios_format::words::Word as _;
+use zipnet_scenarios_format::words::{Leftover, Word as _};
 
 use crate::failure::{Finding, StallCauses, StepResult};
 use crate::leftovers::{self, Note, Survey};
@@ -72,7 +72,11 @@ fn find_leftovers<S: Site>(run: &Run<'_, S>, survey: &Survey<'_>) -> Vec<Note> {
 
 fn failure<S: Site>(run: &Run<'_, S>, notes: &[Note], causes: &StallCauses) -> Finding {
     let cast = run.cluster.cast();
-    let mut lines = Vec::from_iter(notes.iter().map(|note| format!("{}: {}", note.kind.name(), note.text)));
+    let mut shown = Vec::from_iter(notes);
+    // One path is enough to show a partition.
+    shown.dedup_by(|one, other| one.kind == other.kind && one.kind == Leftover::Partition.into());
+
+    let mut lines = Vec::from_iter(shown.iter().map(|note| format!("{}: {}", note.kind.name(), note.text)));
     for (name, cause) in causes {
         lines.push(format!("{name}: {}: {}", cast.names(&cause.nodes), cast.with_names(&cause.text)));
     }

@@ -27,7 +27,7 @@ fn a_failing_sweep_ends_with_its_clusters_and_its_page_draws_them() {
     let (folder, said) = &*SWEPT;
     has(said, "2 failing runs, 1 cluster\n     2  violated: chain (server) with the defect chain-records");
     let parts =
-        ["What led to it", "r1 finalized", "class=\"message cause", "Anonymity of rounds", "2 of 2 runs"];
+        ["What led to it", "r2 finalized", "class=\"message cause", "Anonymity of rounds", "2 of 2 runs"];
     has_all(&folder.read("page.html"), &parts);
     let page = folder.read("page.html");
     let (link, _) = page.split_once("\">Open its trace").unwrap();

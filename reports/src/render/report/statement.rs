@@ -34,7 +34,7 @@ impl Report {
                 "seeds": seeds,
                 "seed_ranges": scope.seeds,
                 "mode": flags,
-                "recommended": scope.modes.iter().any(|mode| mode.contains("recommended")),
+                "recommended": scope.modes.iter().any(|mode| mode.contains("recommended") || mode.contains("[deployment]")),
                 "builds": scope.builds,
                 "rounds": scope.rounds,
                 "nodes": scope.nodes,

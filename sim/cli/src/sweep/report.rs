@@ -627,17 +627,15 @@ fn scope(tasks: &[Task]) -> Scope {
     Scope { modes, ..scope }
 }
 
-/// The flags of a task's variant and mode, or `plain`. The table `[recommended]` of schema 1 counts as one.
+/// The flags of a task's variant and mode, or `plain`. A deployment that the file selects counts as one.
 fn flags(task: &Task) -> String {
     let variant = Variant::split(Path::new(&task.scenario.path)).0;
     let mut flags = Vec::from_iter(variant.flags());
-    let text = &task.scenario.text;
     if !variant.recommended
-        && text.contains("recommended")
-        && zipnet_scenarios_format::read_recorded("", text)
-            .is_ok_and(|scenario| scenario.recommended.is_some() && !scenario.is_as_created())
+        && let Ok(scenario) = zipnet_scenarios_format::read_recorded("", &task.scenario.text)
+        && scenario.recommended.is_some()
     {
-        flags.push("[recommended]".to_owned());
+        flags.push(if scenario.is_as_created() { "[deployment]" } else { "[recommended]" }.to_owned());
     }
     if flags.is_empty() || !task.mode.is_plain() {
         flags.push(task.mode.to_string());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_reports_format::Item;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::End;
-use zipnet_scenarios_format::words::{Leftover, Word as _};
+use zipnet_scenarios_format::words::Word as _;
 
 use crate::leftovers::Note;
 use crate::site::cast::{Cast, NodeId};
@@ -13,11 +13,7 @@ use crate::vacuity::Effects;
 
 /// The notes that no declaration covers.
 pub(super) fn undeclared(cast: &Cast, declared: &End, notes: Vec<Note>) -> Vec<Note> {
-    let mut notes =
-        Vec::from_iter(notes.into_iter().filter_map(|note| unless_declared(cast, declared, note)));
-    // One path is enough to show a partition.
-    notes.dedup_by(|one, other| one.kind == other.kind && one.kind == Leftover::Partition.into());
-    notes
+    Vec::from_iter(notes.into_iter().filter_map(|note| unless_declared(cast, declared, note)))
 }
 
 /// Records which declarations have occurred, so that a sweep can warn of those that never do.
@@ -30,9 +26,7 @@ pub(super) fn note_items(cast: &Cast, declared: &End, notes: &[Note], effects: &
 
     for entry in declared.leaves.iter().filter(|entry| !entry.optional) {
         let of_kind = Vec::from_iter(notes.iter().filter(|note| note.matches(entry)));
-        let kind = entry.kind.name();
-        let name =
-            entry.setting.as_ref().map_or_else(|| kind.to_owned(), |setting| format!("{kind} {setting}"));
+        let name = entry.subject();
         let Some(references) = &entry.node else {
             record(&name, !of_kind.is_empty());
             continue;

@@ -7,6 +7,7 @@ use core::time::Duration;
 
 use zipnet_core::types::time::Time;
 use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::choice::Choice;
 use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Fault, Step};
 use zipnet_scenarios_format::value::{Int, Share};
@@ -75,7 +76,7 @@ impl MildFaults {
 
         let participants = room::participants(&run.cluster);
         let step = &run.scenario().steps[index];
-        let stream = run.progress.chance().stream(Concern::Fault, "mild");
+        let stream = run.progress.chance().stream(Concern::Fault, Choice::MILD);
         let Some((kind, node)) = stream.decide(|occasion| inject(run, step, &candidates, occasion))? else {
             return Ok(());
         };

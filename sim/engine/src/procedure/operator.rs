@@ -18,8 +18,9 @@ use crate::site::Site;
 /// The longest time that an operator takes to type the next command.
 const TYPING_MS: u64 = 3_000;
 
-/// How often an operator who sees no reason to hurry takes longer than rounds may pause.
-const AWAY_PERMILLE: u32 = 667;
+/// How often an operator who sees no reason to hurry takes longer than rounds may pause. On every third seed it
+/// always does, so that a sweep of only a few seeds finds a wrong order.
+const AWAY_PERMILLE: u32 = 500;
 
 /// Whether the operator takes time before this step. A step that only observes must not miss the previous one's events.
 /// An incident, a `wait` and an action that directly follows a message have their own timing.
@@ -34,9 +35,11 @@ pub(super) fn takes_time_before<S: Site>(run: &Run<'_, S>, step: &Step) -> bool 
 
 pub(super) async fn take_time<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let bound = pauses::bound(run.cluster.cast());
+    let is_always_away = run.progress.chance().seed().is_multiple_of(3);
     let stream = run.progress.chance().stream(Concern::Run, "operator");
-    let delay_ms =
-        stream.decide(|occasion| occasion.count(Aspect::For, |random| draw_delay_ms(random, bound)));
+    let delay_ms = stream.decide(|occasion| {
+        occasion.count(Aspect::For, |random| draw_delay_ms(random, bound, is_always_away))
+    });
 
     let returns = run.now().after(Duration::from_millis(delay_ms));
     run.wait(Duration::from_millis(delay_ms % TYPING_MS)).await?;
@@ -51,9 +54,9 @@ pub(super) async fn take_time<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     Ok(())
 }
 
-fn draw_delay_ms(random: &mut Random, bound: Duration) -> u64 {
+fn draw_delay_ms(random: &mut Random, bound: Duration, is_always_away: bool) -> u64 {
     let bound_ms = u32::try_from(bound.as_millis()).map_or(u64::from(u32::MAX / 2), u64::from);
-    if random.permille(AWAY_PERMILLE) {
+    if is_always_away || random.permille(AWAY_PERMILLE) {
         random.range(bound_ms, 2 * bound_ms)
     } else {
         random.below(TYPING_MS)

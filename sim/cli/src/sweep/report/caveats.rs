@@ -139,8 +139,8 @@ fn add_ending(list: &mut List, scenario: &Scenario) {
 }
 
 fn describe_leftover(leftover: &DeclaredLeftover) -> String {
-    let kind = leftover.kind.name();
-    let Some(nodes) = &leftover.node else { return kind.to_owned() };
+    let kind = leftover.subject();
+    let Some(nodes) = &leftover.node else { return kind };
     format!("{kind} on {}", Vec::from_iter(nodes.0.iter().map(ToString::to_string)).join(" and "))
 }
 
