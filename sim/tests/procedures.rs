@@ -1,5 +1,4 @@
 //! A file of schema 2 with only a topology and steps passes if its procedure is right, and fails for a harmful mistake.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::collections::BTreeSet;
 

@@ -14,7 +14,7 @@ pub struct Item {
     pub what: String,
     /// Its line in the scenario file.
     pub line: u32,
-    /// Whether it is a precaution, which need not have an effect even in a strict scenario.
+    /// Whether it is a precaution, which need not have an effect.
     #[serde(default, skip_serializing_if = "core::ops::Not::not")]
     pub precautionary: bool,
     /// Why it had no effect or case. Missing if it had one.

@@ -98,7 +98,7 @@ pub enum Schema {
     Two = 2,
 }
 
-const _: () = assert!(Schema::Two as u32 == zipnet_facts::formats::SCENARIO.version as u32);
+const _: () = assert!(Schema::Two as u32 == zipnet_facts::formats::SCENARIO.version);
 
 impl Schema {
     /// The name of the table that has a scenario's [`End`].

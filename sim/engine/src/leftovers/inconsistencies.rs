@@ -199,7 +199,9 @@ fn unusual_durations(survey: &Survey<'_>) -> Vec<Note> {
             continue;
         };
         nodes.retain(|node| cast.deployment(*node).env_of(cast.get(*node).role).get(name) != Some(value));
-        if let Some(objection) = objection_to(variable, value).filter(|_| !nodes.is_empty()) {
+        if !nodes.is_empty()
+            && let Some(objection) = objection_to(variable, value)
+        {
             let text = format!("{name} is {value} on {}, {objection}", cast.names(&nodes));
             notes.push(Note::on(Leftover::UnusualDuration, nodes, text));
         }

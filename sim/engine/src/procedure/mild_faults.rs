@@ -128,7 +128,7 @@ impl Kind {
                 FaultDo::Crash { target, mean_gap, down, disk: DiskFate::Torn, at_operation: None }
             }
             Self::LossyLink => {
-                let permille = Int::new(LOSS_PERMILLE).expect("it is a share");
+                let permille = Int::new(LOSS_PERMILLE)?;
                 let loss = Share { min: permille, max: permille };
                 FaultDo::Lossy { target, mean_gap, lasts: range(5_000, 15_000), loss }
             }

@@ -125,7 +125,9 @@ impl Machines {
 
     pub(crate) fn write_client_list(&mut self, node: NodeId, old: &ClientList, new: &ClientList) {
         let counts_another = !new.counted.is_subset(&old.counted);
-        let (old, new) = (old.admitted(), new.admitted());
+        let old = old.admitted();
+        let new = new.admitted();
+
         let machine = &mut self.machines[node];
         machine.written_allow_lists.insert(Role::Client);
 
