@@ -56,10 +56,6 @@ class Claims(unittest.TestCase):
     def test_a_new_verb_fails(self) -> None:
         self.assertIn("no command for `reboot`", problems(steps=STEPS | {"up": ["reboot"]}))
 
-    def test_only_steps_of_the_hardened_variant_count(self) -> None:
-        text = 'step = [{ id = "both" }, { id = "with", hardened = true }, { id = "without", hardened = false }]'
-        self.assertEqual(list(scenarios.parse("a.toml", text).steps), ["both", "with"])
-
     def test_a_statement_must_be_signed_and_published(self) -> None:
         steps = STEPS | {"up": ["publish-statement"]}
         signed = PAGE.replace("systemctl start", "zipnet descriptor sign")

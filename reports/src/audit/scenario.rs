@@ -144,6 +144,17 @@ do.publish = {{ permille = 500{payload} }}
 id = "one-output-per-round"
 say = "No two nodes ever disagree about the output of a finalized round."
 always.agreement = {{ on = "round-output" }}
+
+[strict]
+mechanism = "It repeats what happened, and is no procedure."
+ends_stalled = "The logs can end at any moment, also during an outage."
+leaves = [
+  {{ kind = "stopped-node", optional = true }},
+  {{ kind = "differing-settings", optional = true }},
+  {{ kind = "differing-lists", optional = true }},
+  {{ kind = "unusual-duration", optional = true }},
+  {{ kind = "lost-log", optional = true }},
+]
 "#,
         legend = legend.join("\n"),
         voters = voters.clamp(1, servers.len().min(64) as u64),
