@@ -158,6 +158,7 @@ do = [
     // Two deadlines of a round.
     text += "]\nuntil.rounds-finalized = { count = 1, within = \"30s\" }\ncheck = [{ same-log = {} }, { leaders = { exactly = 1 } }]\n";
     text += "[[expect]]\nid = \"one-leader\"\nsay = \"There is one leader in each term.\"\nalways.one-leader = {}\n";
+    text += "[strict]\nmechanism = 'It tests the start.'\nleaves = [{ kind = 'outdated-list', optional = true }]\n";
     let down: BTreeSet<String> = stopped.into_iter().collect();
     Case { scenario: text, first_gone, unannounced, rotated, all_down: committee.is_subset(&down), killed }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clap::Args;
 use zipnet_reports::cluster::Alike;
 use zipnet_reports::{Class, Exit, RunResult};
+use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 
 use crate::inspect::trace;
 use crate::search::flags::defects;
@@ -91,6 +92,11 @@ pub(crate) enum Failure {
 }
 
 impl Failure {
+    /// Whether the procedure has only left or omitted something.
+    pub(crate) fn is_leftover(&self) -> bool {
+        matches!(self, Self::Found { alike, .. } if alike.property == NOTHING_LEFT_BEHIND)
+    }
+
     /// Whether the same property or step fails at a node of the same role, for whatever cause.
     pub(crate) fn is_at(&self, other: &Self) -> bool {
         match (self, other) {

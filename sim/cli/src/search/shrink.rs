@@ -22,6 +22,7 @@ use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::choice::Choice;
 use zipnet_scenarios_format::value::Span;
+use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_simulated as simulated;
 use zipnet_sim_world::chance;
 
@@ -197,7 +198,7 @@ impl Shrinker {
             to_stdout("The wall budget ran out, so the result may not be minimal.");
         }
         if !self.mistakes.is_empty() {
-            to_stdout("Likely mistakes, or actions that were not undone (the run passes without any one):");
+            to_stdout("Likely mistakes, or actions that were not undone (the failure needs each of them):");
             self.mistakes.iter().for_each(|mistake| to_stdout(&terminal::wrap("    ", &mistake.to_string())));
         }
         if self.procedure.is_some() {
@@ -303,9 +304,12 @@ impl Shrinker {
         if self.first.defect.is_some() || !(1..=2).all(fails) {
             return;
         }
-        // Without the action, a step may have nothing to wait for.
+        // Without the action, a step may have nothing to wait for, or the procedure may only be unfinished.
         let is_done = |result: RunResult| {
-            result.verdict == Verdict::Inconclusive && result.steps.iter().all(|step| step.ended_s.is_some())
+            let has_ended = result.steps.iter().all(|step| step.ended_s.is_some());
+            let is_unfinished = result.failure.is_some_and(|failure| failure.property == NOTHING_LEFT_BEHIND);
+            has_ended
+                && (result.verdict == Verdict::Inconclusive || (is_unfinished && !self.failure.is_leftover()))
         };
         let holds = |suspect: &Suspect| {
             self.case
