@@ -51,6 +51,8 @@ pub trait Site {
     const HIDES_CASES: bool = false;
     /// How long some runs go on after the procedure.
     const LINGERS: Duration;
+    /// How long a running node may take to use a replaced allow-list, if it does not do so at once.
+    const LIST_RELOAD: Option<Duration> = None;
 
     /// All nodes.
     fn cast(&self) -> &Cast;

@@ -36,6 +36,8 @@ impl Site for Machines<'_> {
     const LOOK: Duration = Duration::from_millis(50);
     const HIDES_CASES: bool = true;
     const LINGERS: Duration = Duration::ZERO;
+    // A node reads the file every second, and takes it once two reads agree. The rest is for a busy machine.
+    const LIST_RELOAD: Option<Duration> = Some(Duration::from_secs(5));
 
     fn cast(&self) -> &Cast {
         &self.cast

@@ -112,6 +112,7 @@ pub(super) async fn allow_clients<S: Site>(
         }
         run.site().allow_clients(node, list.counted).map_err(|stop| run.failures().site_stopped(stop))?;
     }
+    wait_for_reload(run).await?;
     Ok(Effect::any(effects))
 }
 
@@ -135,7 +136,15 @@ pub(super) async fn allow_servers<S: Site>(
         effects.push(run.effect_of().allow_list(node, Role::Server, &before, &list));
         run.site().allow_servers(node, list).map_err(|stop| run.failures().site_stopped(stop))?;
     }
+    wait_for_reload(run).await?;
     Ok(Effect::any(effects))
+}
+
+async fn wait_for_reload<S: Site>(run: &mut Run<'_, S>) -> StepResult {
+    match S::LIST_RELOAD {
+        Some(delay) => run.wait(delay).await,
+        None => Ok(()),
+    }
 }
 
 async fn publish<S: Site>(run: &mut Run<'_, S>, operator: NodeId, servers: &[NodeId]) -> StepResult {
