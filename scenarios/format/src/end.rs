@@ -91,15 +91,16 @@ impl Argument for DeclaredLeftover {
         let setting = body.take::<Option<String>>("setting", None);
         let optional = body.take::<Option<bool>>("optional", None);
         body.finish();
-        let (kind, node, setting, optional) = (kind?, node?, setting?, optional?.unwrap_or(false));
+        let entry =
+            Self { kind: kind?, node: node?, setting: setting?, optional: optional?.unwrap_or(false) };
 
-        if setting.is_some() && kind != Omission::WeakerSetting.into() {
+        if entry.setting.is_some() && entry.kind != Omission::WeakerSetting.into() {
             let expected = "`setting` only with the kind `weaker-setting`";
-            reader.error(Kind::UnknownKey, value.span(), expected, format!("`{}`", kind.name()));
+            reader.error(Kind::UnknownKey, value.span(), expected, format!("`{}`", entry.kind.name()));
             return None;
         }
-        for node in node.iter().flat_map(|nodes| &nodes.0) {
-            let expected = match (kind, node.which) {
+        for node in entry.node.iter().flat_map(|nodes| &nodes.0) {
+            let expected = match (entry.kind, node.which) {
                 (
                     LeavesKind::Leftover(
                         Leftover::LostMessages | Leftover::ExpiredMessages | Leftover::LostLog,
@@ -112,7 +113,7 @@ impl Argument for DeclaredLeftover {
             reader.error(Kind::UnknownNode, value.span(), expected, format!("`{node}`"));
             return None;
         }
-        Some(Self { kind, node, setting, optional })
+        Some(entry)
     }
 
     fn write(&self) -> Option<String> {

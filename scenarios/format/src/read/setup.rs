@@ -202,7 +202,7 @@ fn refuse_weaker_values(scenario: &Scenario, asks_for_compact: bool, root: &mut 
     }
 
     let written = root.value("network").and_then(|network| network.get_ref().get("compact_records"));
-    if let Some(value) = written.filter(|_| !asks_for_compact) {
+    if !asks_for_compact && let Some(value) = written {
         root.reader.error(Kind::Unreachable, value.span(), "true, as in every deployment", "false");
     }
 }

@@ -28,7 +28,8 @@ pub(crate) fn command() -> Command {
 
 pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
     let Deployment { next, overrides, report, .. } = deployment;
-    let (former_needs, former_rounds) = (requirements(next), Rounds::of(next));
+    let former_needs = requirements(next);
+    let former_rounds = Rounds::of(next);
     let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
     descriptor.params = parameters::edit(matches, &descriptor.params)?;
     set_floors(&mut descriptor, matches)?;
