@@ -35,8 +35,8 @@ pub use clusters::{ClusterResult, FailedCheck, FailedRun, Trend};
 pub use exit::Exit;
 pub use items::{Item, Items};
 pub use run::{
-    Checkpoint, Class, Counts, Failure, LineError, PreviousRelease, Related, RunResult, Step, StepOutcome,
-    Upgraded,
+    Checkpoint, Class, Counts, Failure, LineError, NOTHING_LEFT_BEHIND, PreviousRelease, Related, RunResult,
+    Step, StepOutcome, Upgraded,
 };
 pub use scope::{Mode, Scope};
 pub use seconds::{Seconds, SecondsError};

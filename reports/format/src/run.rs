@@ -256,6 +256,9 @@ pub struct Counts {
     pub idle_syncs: u64,
 }
 
+/// The name of the final check for what a procedure leaves behind or omits. It fails without any timeout.
+pub const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
+
 /// Why a run did not hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -12,7 +12,7 @@ use crate::events::{Events, Focus};
 use crate::render::cluster::{Alike, Clusters, Example};
 use crate::words::{amount, markdown, markdown_code, printable};
 pub use crate::words::{counted, counted_len, time};
-use crate::{Caveat, Failure, RunResult, Seconds, StepOutcome, Verdict};
+use crate::{Caveat, Failure, NOTHING_LEFT_BEHIND, RunResult, Seconds, StepOutcome, Verdict};
 
 mod causes;
 mod detail;
@@ -36,9 +36,6 @@ pub use not_covered::{CaveatGroup, NAMED_MAX, NOT_COVERED, Occurrence};
 use overview::Checked;
 use spread::Spreads;
 pub use trace::of_trace;
-
-/// The name of the final check that fails without any timeout.
-const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
 
 /// No further diagram is drawn once they take this many bytes: half the size budget of a page about 500 runs.
 const DIAGRAMS_LEN_MAX: usize = 1_000_000;

@@ -8,7 +8,7 @@
 //!
 //! `declarations` applies the file's `[end]` to the findings, and writes the entries that would declare the others.
 
-use zipnet_reports_format::{Class, Verdict};
+use zipnet_reports_format::{Class, NOTHING_LEFT_BEHIND, Verdict};
 use zipnet_scenarios_format::words::{Leftover, Word as _};
 
 use crate::failure::{Finding, StallCauses, StepResult};
@@ -23,8 +23,6 @@ mod lasting_notes;
 mod offers;
 mod timeout;
 
-/// The name of the check for what a procedure leaves behind.
-pub const NOTHING_LEFT_BEHIND: &str = "nothing-left-behind";
 const SENTENCE: &str = "The procedure leaves and omits nothing but what its file declares.";
 
 pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {

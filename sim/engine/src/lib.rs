@@ -65,6 +65,5 @@ mod workloads;
 
 pub use self::execution::{carry_out, resolve};
 pub use self::failure::fold_repeats;
-pub use self::final_checks::NOTHING_LEFT_BEHIND;
 pub use self::measurements::lowest_key;
 pub use self::select::NO_MATCH;

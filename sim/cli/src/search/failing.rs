@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use zipnet_reports::cluster::Alike;
-use zipnet_reports::{Class, Exit, RunResult};
-use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
+use zipnet_reports::{Class, Exit, NOTHING_LEFT_BEHIND, RunResult};
 
 use crate::inspect::trace;
 use crate::search::flags::defects;

@@ -22,7 +22,6 @@ use zipnet_reports::{Exit, RunResult, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::choice::Choice;
 use zipnet_scenarios_format::value::Span;
-use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_simulated as simulated;
 use zipnet_sim_world::chance;
 
@@ -241,7 +240,7 @@ impl Shrinker {
         let jobs = choices.chain(acts).map(|(what, case)| (what, self.job(&case)));
         let sound = |defect| (format!("the defect {defect}"), Job { defect: None, ..self.job(&self.case) });
         let mut jobs = jobs.chain(self.first.defect.as_ref().map(sound));
-        jobs.find(|(_, job)| failing::made(job).is_none()).map(|(what, _)| what)
+        jobs.find(|(_, job)| self.is_without_failure(failing::made(job))).map(|(what, _)| what)
     }
 
     /// Writes the smallest case as a scenario with its trace beside it, and prints how it fails.
@@ -289,6 +288,16 @@ impl Shrinker {
         self.watch.elapsed() >= self.budget
     }
 
+    /// Whether a run in which something was removed no longer has the failure. Without an action, a step may have
+    /// nothing to wait for, or the procedure may only be unfinished.
+    fn is_without_failure(&self, run: Option<(Failure, Option<RunResult>)>) -> bool {
+        let Some((failure, result)) = run else { return true };
+        let Some(result) = result else { return false };
+        let has_ended = result.steps.iter().all(|step| step.ended_s.is_some());
+        let is_only_unfinished = failure.is_leftover() && !self.failure.is_leftover();
+        has_ended && (result.verdict == Verdict::Inconclusive || is_only_unfinished)
+    }
+
     /// Any change may hide a timing-dependent failure, so this handles only failures that other seeds reproduce.
     fn find_mistakes(&mut self) {
         let drawn = Scenario { choices: None, ..self.case.scenario.clone() };
@@ -304,17 +313,8 @@ impl Shrinker {
         if self.first.defect.is_some() || !(1..=2).all(fails) {
             return;
         }
-        // Without the action, a step may have nothing to wait for, or the procedure may only be unfinished.
-        let is_done = |result: RunResult| {
-            let has_ended = result.steps.iter().all(|step| step.ended_s.is_some());
-            let is_unfinished = result.failure.is_some_and(|failure| failure.property == NOTHING_LEFT_BEHIND);
-            has_ended
-                && (result.verdict == Verdict::Inconclusive || (is_unfinished && !self.failure.is_leftover()))
-        };
         let holds = |suspect: &Suspect| {
-            self.case
-                .without(suspect)
-                .is_some_and(|case| run(&case).is_none_or(|(_, result)| result.is_some_and(is_done)))
+            self.case.without(suspect).is_some_and(|case| self.is_without_failure(run(&case)))
         };
         let suspects = mistakes::suspects(&self.case.scenario);
         let held =

@@ -17,10 +17,9 @@ use zipnet_reports::mutation::MutatedStep;
 use zipnet_reports::report::Disruptions;
 use zipnet_reports::words::{counted, counted_len};
 use zipnet_reports::{
-    Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, Plan, Report, RunResult, ScenarioResult, Scope,
-    Seconds, Suite, SweepResult, Verdict,
+    Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, NOTHING_LEFT_BEHIND, Plan, Report, RunResult,
+    ScenarioResult, Scope, Seconds, Suite, SweepResult, Verdict,
 };
-use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
 use zipnet_sim_world::util::count;
 
 use super::judge::{BASELINE, DEFECT_IS_FOUND, Judgement, judge, judge_together};

@@ -39,9 +39,8 @@ struct Variation {
 impl Explained {
     /// Notes a failed run of a task. Later runs of its cluster refer to it as `name`.
     pub(super) fn add(&mut self, task: usize, name: &str, result: &RunResult) -> Novelty {
-        let (Some(alike), Some(failure)) = (Alike::of(result), &result.failure) else {
-            return Novelty::Cluster;
-        };
+        let Some(alike) = Alike::of(result) else { return Novelty::Cluster };
+        let Some(failure) = &result.failure else { return Novelty::Cluster };
         let variation =
             Variation { rule: failure.class.rule.clone(), leftovers: leftovers(failure).cloned().collect() };
         let known = self.variations.entry((task, alike.clone())).or_default();
@@ -59,7 +58,7 @@ impl Explained {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
+    use zipnet_reports::NOTHING_LEFT_BEHIND;
 
     use super::*;
     use crate::sweep::tests::failed;

@@ -2,8 +2,7 @@
 
 use zipnet_reports::report::in_short;
 use zipnet_reports::words::{one_line, printable};
-use zipnet_reports::{RunResult, Verdict};
-use zipnet_sim_engine::NOTHING_LEFT_BEHIND;
+use zipnet_reports::{NOTHING_LEFT_BEHIND, RunResult, Verdict};
 
 use super::lines::{INDENT, verbatim};
 use crate::sweep::process::Broken;
