@@ -26,7 +26,7 @@ fn sweep(folder: &Folder, arguments: &str, code: i32) -> Vec<Value> {
 
 fn folder(name: &str) -> Folder {
     let folder = Folder::new(name, &["do.wait = { for = \"1s\" }"]);
-    folder.write("slow.toml", [HEALTHY, TOO_SLOW].concat());
+    folder.write("slow.toml", folder.read("a.toml") + TOO_SLOW);
     folder
 }
 
@@ -177,8 +177,8 @@ fn a_failure_of_the_whole_sweep_is_in_every_output_of_a_merge() {
     let folder = Folder::new("merged-whole", &[]);
     let mut shards =
         ["1/2", "2/2"].map(|it| sweep(&folder, &format!("a.toml --recommended --seeds 2 --shard {it}"), 0));
-    has(&assert_merge(&folder, &shards, &[0], "unchanged"), " nodes, --recommended, build ");
-    folder.exits("merge 0.jsonl --junit out.xml", 3);
+    assert_merge(&folder, &shards, &[0], "unchanged");
+    has(&folder.exits("merge 0.jsonl --junit out.xml", 3).out, " nodes, --recommended, build");
     has(&folder.read("out.xml"), "shard 2/2 is missing");
 
     let finding = json!({ "verdict": "violated", "property": "baseline", "sentence": "", "line": 0, "detail": "fewer-landed" });
