@@ -272,8 +272,6 @@ pub struct Server<C> {
     advanced_at: Time,
     /// When this server last saw a round opened that was not a repeat.
     last_opened: Option<Time>,
-    /// When it saw that round finalized, or took over the leadership.
-    series_at: Time,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
     late: LateServers,
@@ -380,7 +378,6 @@ impl<C: Checks> Server<C> {
             led_at: Time::default(),
             advanced_at: Time::default(),
             last_opened: None,
-            series_at: Time::default(),
             newcomer: false,
             late: LateServers::default(),
             abandoned: None,
@@ -744,7 +741,7 @@ impl<C: Checks> Server<C> {
         self.tried.clear();
         if self.leads() {
             if self.checks.enforce(Check::DeadlineRestarts) {
-                (self.opened_at, self.series_at) = (self.now, self.now);
+                self.opened_at = self.now;
             }
             self.published = None;
         }

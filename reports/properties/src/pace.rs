@@ -48,10 +48,9 @@ struct Server {
     lacking: Round,
     outdated: Round,
     open: Round,
-    /// The last repeat, and when the last first round was finalized. Repeats follow at once, and share one deadline
-    /// from then.
+    /// The last repeat, and when it was opened. A repeat does not wait for the period.
     repeat: Option<Round>,
-    series_at: Time,
+    repeat_at: Time,
     /// The index of the last entry that abandoned a round.
     abandoned: u64,
     /// The violation to report if this server proposed the entry that is being applied.
@@ -76,8 +75,9 @@ impl Server {
             Fact::RoundAbandoned { index, .. } => self.abandoned = *index,
             Fact::TurnoutLow { round, .. } => self.lacking = *round,
             Fact::ClientsChanged { .. } => self.outdated = self.open,
-            Fact::RoundFinalized { end } if self.repeat != Some(end.round) => self.series_at = now,
-            Fact::RoundOpened { round, .. } if self.repeat == Some(*round) => self.open = *round,
+            Fact::RoundOpened { round, .. } if self.repeat == Some(*round) => {
+                (self.open, self.repeat_at) = (*round, now)
+            }
             Fact::RoundOpened { round, index, .. } => {
                 let before = core::mem::replace(&mut self.open, *round);
                 let was_repeat = self.repeat == Some(before);
@@ -86,7 +86,7 @@ impl Server {
                     && (was_repeat || self.outdated == before);
                 let last = self.opened_at.replace(now).filter(|_| self.declined.next() < *round)?;
                 let (since, due) = if self.abandoned == *index && !is_hopeless {
-                    (if was_repeat { self.series_at } else { last }.max(self.led.1), self.deadline)
+                    (if was_repeat { self.repeat_at } else { last }.max(self.led.1), self.deadline)
                 } else {
                     (last, self.period.min(self.deadline))
                 };
@@ -217,12 +217,13 @@ mod tests {
     }
 
     #[test]
-    fn repeats_follow_at_once_and_share_one_deadline() {
+    fn a_repeat_follows_at_once_and_has_its_own_deadline() {
         for (seconds, holds) in [(15, true), (14, false)] {
             let mut judge = leader();
             let applied = |index| Fact::EntryApplied { index, term: 2, digest: Digest::default() };
             judge.pass(Duration::from_secs(2));
             judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+            judge.pass(Duration::from_millis(500));
             judge.see("server-1", Seen::OpensRepeat(Round(2))).unwrap();
             judge.fact("server-1", opened(2, 1)).unwrap();
             judge.fact("server-1", applied(2)).expect("a repeat does not wait for the period");

@@ -6,6 +6,8 @@
 use core::fmt;
 use core::time::Duration;
 
+use zipnet_core::wire::series::REPEATS_MAX;
+
 /// When a client considers a round abandoned. It does not know the servers' deadline, so it uses their default.
 pub const ROUND_DEADLINE: Duration = Duration::from_secs(15);
 
@@ -71,10 +73,11 @@ impl Tuning {
     }
 
     /// The maximum age of a round key, given the `round_deadline`. Long enough that an honest committee never loses a round
-    /// to it.
+    /// to it, even if the key is due at the start of the longest series.
     #[must_use]
     pub fn key_age_max(&self, round_deadline: Duration) -> Duration {
-        self.rekey() + REKEY_GRACE.min(self.rekey()).max(round_deadline.saturating_mul(4))
+        let series_max = round_deadline.saturating_mul(u32::from(REPEATS_MAX) + 1);
+        self.rekey() + REKEY_GRACE.min(self.rekey()).max(series_max)
     }
 }
 

@@ -145,9 +145,6 @@ impl<C: Checks> Server<C> {
                 self.abandoned = None;
                 self.turnout = None;
                 (self.finalized_at, self.rekeying.idle_since) = (self.now, self.now);
-                if self.committee.series().is_some_and(|series| series.digest == record.header) {
-                    self.series_at = self.now;
-                }
             }
             Transition::RoundAbandoned { round, header, missing, reason, .. } => {
                 (self.held, self.rekeying.idle_since) = (HeldRegistrations::default(), self.now);

@@ -229,7 +229,7 @@ impl<C: Checks> Server<C> {
         let (logged, floor) = (self.committee.participant_floor([&self.config.me]), self.participant_floor());
         let at = match self.committee.open() {
             Some(open) if logged != floor => self.stuck_at(open),
-            None if self.is_in_series() && logged != floor => self.series_ends_at(),
+            None if self.is_in_series() && logged != floor => self.repeat_lapses_at(),
             Some(_) => Time::NEVER,
             None if self.is_in_series() => Time::NEVER,
             // This server would not sign the next header anyway.

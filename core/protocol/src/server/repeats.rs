@@ -9,9 +9,9 @@ use crate::types::time::Time;
 use crate::wire::message::Header;
 
 impl<C: Checks> Server<C> {
-    /// All repeats of a series share one round deadline. A new leader restarts it, as it does that of a round.
-    pub(super) fn series_ends_at(&self) -> Time {
-        self.series_at.after(self.config.round_deadline)
+    /// Until when the next repeat may open: for one round deadline after the last round, or after an election.
+    pub(super) fn repeat_lapses_at(&self) -> Time {
+        self.finalized_at.max(self.opened_at).after(self.config.round_deadline)
     }
 
     /// The series whose next repeat this server would open now, if it led.
@@ -19,7 +19,7 @@ impl<C: Checks> Server<C> {
         let series = self.committee.series().filter(|_| self.committee.open().is_none())?;
         let is_linked = |server| server == self.config.me || self.links.contains_key(&server);
         let is_complete = series.first.roster().all(is_linked) || !self.checks.enforce(Check::RepeatRoster);
-        (is_complete && self.now < self.series_ends_at()).then_some(series)
+        (is_complete && self.now < self.repeat_lapses_at()).then_some(series)
     }
 
     /// The header of the next repeat.
@@ -36,17 +36,14 @@ impl<C: Checks> Server<C> {
         }
     }
 
-    /// When a leader replaces an open repeat: at the series' deadline, or with the next first round once the aggregator
+    /// When a leader replaces an open repeat: at its deadline, or with the next first round once the aggregator
     /// has said that a participant is gone.
     pub(super) fn gives_up_repeat_at(&self, open: &OpenRound) -> Time {
         let turnout = self.turnout.as_ref().filter(|turnout| turnout.header == open.digest);
         let is_hopeless = turnout.is_some_and(|turnout| turnout.absent > 0 || !turnout.declined.is_empty());
         let is_folded = open.aggregate.is_some() || self.pending.is_some();
-        if is_hopeless && !is_folded {
-            self.series_ends_at().min(self.next_first_round())
-        } else {
-            self.series_ends_at()
-        }
+        let deadline = self.opened_at.after(self.config.round_deadline);
+        if is_hopeless && !is_folded { deadline.min(self.next_first_round()) } else { deadline }
     }
 
     /// Whether a series that lists this server is under way. Key changes and orderly stops wait for it.

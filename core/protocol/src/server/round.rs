@@ -290,9 +290,7 @@ impl<C: Checks> Server<C> {
     }
 
     fn is_overdue(&self) -> bool {
-        let is_repeat = self.committee.series().is_some();
-        let since = if is_repeat { self.series_at } else { self.opened_at };
-        since.after(self.config.round_deadline) <= self.now
+        self.opened_at.after(self.config.round_deadline) <= self.now
     }
 
     /// The first prerequisite for opening a round that this leader lacks, if any.

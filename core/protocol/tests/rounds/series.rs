@@ -409,13 +409,13 @@ fn a_first_round_takes_a_message_of_any_length() {
 }
 
 #[test]
-fn all_repeats_of_a_series_share_one_deadline() {
+fn each_repeat_has_a_deadline_of_its_own() {
     let mut world = World::coded(None, CLIENTS, WHOLE);
     assert!(world.run(MINUTE, |world| world.envelopes.len() == CLIENTS));
-    // Each repeat would fit into the round deadline of 15 s.
+    // Only two such repeats fit into one round deadline of 15 s.
     world.filter = Box::new(|from, _, _| Some(if from == FIRST_CLIENT { 6_000 } else { 0 }));
-    assert!(world.run(MINUTE, |world| world.abandoned == 1));
-    assert_eq!(world.repeats().len(), 2);
+    assert_eq!(world.finish(), [Outcome::Landed; CLIENTS]);
+    assert_eq!((world.repeats().len(), world.abandoned), (CLIENTS, 0));
 }
 
 #[test]

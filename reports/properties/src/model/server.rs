@@ -120,11 +120,10 @@ struct Own {
     past: Option<Previous>,
     followed: Option<Round>,
     adopted: Round,
-    /// When it last saw a first round opened, was elected, saw a round finalized, and saw a series begin.
+    /// When it last saw a first round opened, was elected, and saw a round finalized.
     opened_at: Option<Time>,
     elected_at: Time,
     finalized_at: Time,
-    series_at: Time,
     /// When it last saw any round opened, and a round become live or get its aggregate.
     round_at: Time,
     advanced_at: Time,
@@ -388,7 +387,7 @@ impl Server {
     fn apply(&mut self, command: &Command, turn: &Turn<'_>) -> Verdict {
         let (before, awaited) = (self.log.open.as_ref().map(|open| open.digest), self.awaited().to_vec());
         let listed = self.log.open.as_ref().map(|open| roster(&open.header)).unwrap_or_default();
-        let (lack, was_news, was_repeat) = (self.lack(), self.own.round_is_news, self.log.series().is_some());
+        let (lack, was_news) = (self.lack(), self.own.round_is_news);
         let changes = self.log.enter(&self.config.committee, command, turn)?;
         self.judge_news(Some(command), turn)?;
         let Some(changes) = changes else {
@@ -423,9 +422,6 @@ impl Server {
                 }
                 Change::Finalized => {
                     (self.own.promise, self.own.finalized_at) = (None, turn.now);
-                    if !was_repeat && self.log.series().is_some() {
-                        self.own.series_at = turn.now;
-                    }
                     self.count_round(&listed, &[]);
                     self.forget_clients();
                 }
@@ -636,10 +632,7 @@ impl Server {
     }
 
     fn round_deadline(&self) -> Time {
-        match self.log.series() {
-            Some(_) => self.series_deadline(),
-            None => self.round_began().after(self.config.round_deadline),
-        }
+        self.round_began().after(self.config.round_deadline)
     }
 
     /// The aggregator's report that the open round has too few envelopes.

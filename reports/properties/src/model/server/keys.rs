@@ -262,7 +262,7 @@ impl Server {
             let is_stuck = is_short || self.is_below_floor() && !self.has_signed();
             if is_stuck { now } else { self.round_began().after(config.round_deadline) }
         } else if self.is_in_series() {
-            self.series_deadline()
+            self.repeat_lapses_at()
         } else {
             let period_ends = own.opened_at.map(|last| last.after(config.round_period));
             let opening = period_ends.unwrap_or_default().max(self.keys.idle_since);

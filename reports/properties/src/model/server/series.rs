@@ -6,16 +6,16 @@ use super::Server;
 use crate::model::words::roster;
 
 impl Server {
-    /// All repeats share one round deadline, which starts when the first round is finalized, or at an election.
-    pub(super) fn series_deadline(&self) -> Time {
-        self.own.series_at.max(self.own.elected_at).after(self.config.round_deadline)
+    /// A series ends unless its next repeat opens within a round deadline of the last record, or of an election.
+    pub(super) fn repeat_lapses_at(&self) -> Time {
+        self.own.finalized_at.max(self.own.elected_at).after(self.config.round_deadline)
     }
 
     /// Whether the next round is a repeat, if this server opens it now.
     pub(super) fn is_repeat_due(&self, now: Time) -> bool {
         let Some(series) = self.log.series().filter(|_| self.log.open.is_none()) else { return false };
         let near = self.within_reach();
-        now < self.series_deadline() && roster(&series.first).iter().all(|server| near.contains(server))
+        now < self.repeat_lapses_at() && roster(&series.first).iter().all(|server| near.contains(server))
     }
 
     pub(super) fn is_in_series(&self) -> bool {
