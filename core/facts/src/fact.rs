@@ -624,16 +624,12 @@ facts! {
         /// The number of envelopes in the sum.
         participants: u32,
     },
-    /// A client has missed a repeat, so this aggregator leaves it out of the next 16 series.
-    ///
-    /// No client is marked if that would leave out more than about an eighth of the series' participants.
+    /// A client has not answered a repeat, so the undelivered messages of that series are lost.
     RepeatMissed = "repeat-missed" {
         client: PeerId,
         round: Round,
     },
-    /// This aggregator leaves clients out of a series, because they missed a recent repeat.
-    ///
-    /// They get the header only if the round is still below the participant floor at the fold deadline.
+    /// Only in logs of 0.1.4 and earlier: the aggregator left out clients that had missed a recent repeat.
     ClientsLeftOut = "clients-left-out" {
         round: Round,
         /// How many clients it leaves out.

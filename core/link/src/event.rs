@@ -349,9 +349,6 @@ fn report_fact(report: &Report, term: Option<u64>) -> Fact {
             Fact::SumFolded { relay: *relay, round: *round, participants: *participants }
         }
         Report::RepeatMissed { client, round } => Fact::RepeatMissed { client: *client, round: *round },
-        Report::ClientsLeftOut { round, count, eligible } => {
-            Fact::ClientsLeftOut { round: *round, count: *count, eligible: *eligible }
-        }
         Report::TurnoutLow { floor, turnout } => Fact::TurnoutLow {
             round: turnout.round,
             header: turnout.header,
@@ -653,7 +650,6 @@ mod tests {
             Report::SumForwarded { round, participants: 3, added: 1 },
             Report::SumFolded { relay: peer(4), round, participants: 3, added: 1 },
             Report::RepeatMissed { client: peer(0xc1), round },
-            Report::ClientsLeftOut { round, count: 1, eligible: 8 },
             Report::TurnoutLow {
                 floor: 2,
                 turnout: Turnout {

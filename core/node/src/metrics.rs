@@ -56,7 +56,6 @@ const AGGREGATES: &str = "zipnet_aggregates_forwarded_total";
 const ENVELOPES_FOLDED: &str = "zipnet_envelopes_folded_total";
 const ENVELOPES_SEALED: &str = "zipnet_envelopes_sealed_total";
 const RELAYED: &str = "zipnet_relayed_envelopes_total";
-const LEFT_OUT: &str = "zipnet_clients_left_out_total";
 const CODED_BYTES: &str = "zipnet_coded_message_bytes_total";
 const CODED_MESSAGES: &str = "zipnet_coded_messages_total";
 const CODED_ROUNDS: &str = "zipnet_coded_rounds_total";
@@ -81,11 +80,6 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (ATTESTATION_REJECTED, Kind::Counter, "Peers refused because of their attestation evidence."),
     (BUILD_INFO, Kind::Gauge, "Always 1; the labels describe the build."),
     (CLIENTS, Kind::Gauge, "Clients in the registry."),
-    (
-        LEFT_OUT,
-        Kind::Counter,
-        "Clients that this aggregator has left out after a missed repeat, once per round.",
-    ),
     (CLIENTS_REFUSED, Kind::Counter, "Client refusals applied, by server."),
     (CODED_BYTES, Kind::Counter, "Bytes of the messages that coded rounds have delivered."),
     (CODED_MESSAGES, Kind::Counter, "Messages that coded rounds have delivered."),
@@ -412,7 +406,6 @@ impl Metrics {
                 let value = self.values.entry((RELAYED, vec![("relay", relay.short())])).or_default();
                 *value = value.saturating_add((*added).into());
             }
-            Report::ClientsLeftOut { count, .. } => self.increase(LEFT_OUT, (*count).into()),
             Report::Sealed { .. } => self.add(ENVELOPES_SEALED, Labels::new()),
             Report::Refused { kind, reason, .. } => self.reject(kind, reason.name()),
             Report::HeaderDeclined { reason, .. } => self.reject("header", reason.name()),
@@ -936,10 +929,6 @@ mod tests {
             let sum = Report::SumFolded { relay: peer(2), round: Round(2), participants, added };
             metrics.observe(Time(0), &Event::Core(sum));
         }
-        metrics.observe(
-            Time(0),
-            &Event::Core(Report::ClientsLeftOut { round: Round(3), count: 2, eligible: 16 }),
-        );
         let range = |first, last| RoundRange { log: String::new(), first, last };
         let ranges = vec![range(70, 90), range(1, 30)];
         let history = HistoryStatus { ranges, holes: vec![range(5, 9)], ..HistoryStatus::default() };

@@ -22,8 +22,6 @@ use core::time::Duration;
 #[doc(hidden)]
 pub use self::TrustedServers as Believed;
 use self::absences::Absences;
-use self::absentees::Absentees;
-pub use self::absentees::ROUNDS_LEFT_OUT;
 use self::allow_list::AllowList;
 use self::countersignatures::Forwarder;
 use self::delegating::{Relays, listeners};
@@ -55,7 +53,6 @@ use crate::wire::message::{
 use crate::wire::registry::ClientRegistry;
 
 mod absences;
-mod absentees;
 mod allow_list;
 mod countersignatures;
 mod delegating;
@@ -171,7 +168,6 @@ pub struct Aggregator<C> {
     absent: Absences,
     /// The clients whose new bundles the servers have barred since the last batch. An older registration is expired.
     barred: BTreeSet<PeerId>,
-    absentees: Absentees,
     allow_list: AllowList,
     batch: Option<Batch>,
     /// The size limit of the next batch.
@@ -294,7 +290,6 @@ impl<C: Checks> Aggregator<C> {
             wanted: None,
             absent: Absences::default(),
             barred: BTreeSet::new(),
-            absentees: Absentees::default(),
             allow_list: AllowList::default(),
             batch: None,
             batch_len: ClientBatch::LEN_MAX,

@@ -141,8 +141,6 @@ pub enum Check {
     Delegated,
     /// An aggregator takes a client's envelopes of a series from one path only.
     OnePath,
-    /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
-    FewLeftOut,
     /// A node dials an address again after a failure.
     DialsAgain,
     /// An archived record is confirmed only if the pinned servers have signed it.

@@ -660,21 +660,12 @@ pub enum Report {
         /// How many of them were not in its previous sum of the round.
         added: u32,
     },
-    /// A client has not answered a repeat, so this aggregator leaves it out of the next first rounds.
+    /// A client has not answered a repeat, which has ended its series.
     RepeatMissed {
         /// The client.
         client: PeerId,
         /// The repeat.
         round: Round,
-    },
-    /// This aggregator shows a first round to some clients only if the participant floor needs them.
-    ClientsLeftOut {
-        /// The round.
-        round: Round,
-        /// How many clients it leaves out.
-        count: u32,
-        /// How many clients no server refuses, including those.
-        eligible: u32,
     },
     /// A live round has too few envelopes, as this aggregator counted or this server was told.
     TurnoutLow {

@@ -17,11 +17,6 @@ use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
 
-/// The most clients that an honest aggregator leaves out of a round, whatever the other nodes do.
-pub(crate) const fn left_out_max(eligible: usize) -> usize {
-    (eligible + 4) / 8
-}
-
 standalone! {
     /// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
     ///
@@ -36,8 +31,6 @@ pub(crate) struct ParticipationChecker {
     finished: LiteMap<LogId, Round>,
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
     repeating: LiteMap<PeerId, Round>,
-    /// By client: how many more rounds it may miss because an aggregator has reported it for missing a repeat.
-    absentees: LiteMap<PeerId, u64>,
     attendance: Attendance,
     cases: u64,
 }
@@ -68,13 +61,7 @@ impl ParticipationChecker {
             let Some((_, missed)) = node.log.as_mut().filter(|(own, _)| *own == log) else { continue };
             self.cases += u64::from(is_well);
             *missed = if is_well { *missed + 1 } else { 0 };
-            if *missed <= grace::ROUNDS_MISSED_MAX {
-                continue;
-            }
-
-            if let Some(excused) = self.absentees.get_mut(peer).filter(|excused| **excused > 0) {
-                *excused -= 1;
-            } else {
+            if *missed > grace::ROUNDS_MISSED_MAX {
                 return Err(format!(
                     "{} is healthy, but the last {missed} rounds up to {round} were finalized without it",
                     node.name
@@ -117,18 +104,6 @@ impl Checker for ParticipationChecker {
             _ if cluster.has_health_changed() => node.since = now,
             Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
-                Fact::RepeatMissed { client, .. } => {
-                    _ = self.absentees.insert(*client, grace::ROUNDS_LEFT_OUT)
-                }
-                Fact::ClientsLeftOut { round, count, eligible } if !subject.liar => {
-                    let most = left_out_max(*eligible as usize);
-                    if *count as usize > most {
-                        let name = &subject.name;
-                        return Err(format!(
-                            "{name} leaves {count} of {eligible} clients out of {round}, but may leave out only {most}"
-                        ));
-                    }
-                }
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
                 Fact::RoundFinalized { end } if subject.role == Role::Server && !is_repeat(&end.round) => {
@@ -250,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn repeats_do_not_count_and_a_missed_one_excuses_a_client_for_a_while() {
+    fn repeats_do_not_count_and_a_missed_one_excuses_nothing() {
         let mut judge = judge(grace::REJOIN);
         for round in 1..=20 {
             judge.see("server-1", Seen::OpensRepeat(Round(round))).expect("a repeat");
@@ -263,27 +238,6 @@ mod tests {
         judge.fact("aggregator-1", missed).expect("the series ends");
         let noticed =
             (21..99).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
-        assert_eq!(
-            noticed.map(|rounds| rounds as u64),
-            Some(grace::ROUNDS_MISSED_MAX + grace::ROUNDS_LEFT_OUT)
-        );
-
-        judge.fact("client-1", sealed(99)).expect("it takes part again");
-        let noticed =
-            (100..199).position(|round| judge.fact("server-1", record(round, header).finalized()).is_err());
-        assert_eq!(
-            noticed.map(|rounds| rounds as u64),
-            Some(grace::ROUNDS_MISSED_MAX),
-            "the excuse is used up"
-        );
-    }
-
-    #[test]
-    fn an_honest_aggregator_leaves_out_at_most_an_eighth() {
-        let left_out = |count| Fact::ClientsLeftOut { round: Round(2), count, eligible: 24 };
-        let mut judge = judge(Duration::ZERO);
-        judge.fact("aggregator-1", left_out(3)).expect("three are an eighth");
-        judge.fact("aggregator-1", left_out(4)).expect_err("four are more");
-        judge.lie("aggregator-2", left_out(22)).expect("a Byzantine aggregator is not judged");
+        assert_eq!(noticed.map(|rounds| rounds as u64), Some(grace::ROUNDS_MISSED_MAX));
     }
 }

@@ -101,7 +101,6 @@ const RULES: &[(Check, &str)] = &[
     (Check::OutcomeHeld, "zipnet-canary:outcome-held"),
     (Check::NoSelection, "zipnet-canary:no-selection"),
     (Check::OnePath, "zipnet-canary:one-path"),
-    (Check::FewLeftOut, "zipnet-canary:few-left-out"),
     (Check::DialsAgain, "zipnet-canary:dials-again"),
     (Check::PinsConfirm, "zipnet-canary:pins-confirm"),
     (Check::EndedLogsRefused, "zipnet-canary:ended-logs-refused"),
@@ -412,8 +411,8 @@ mod tests {
 
     #[test]
     fn every_guard_of_a_scenario_is_a_defect() {
-        for (_, name, _) in Guard::ALL {
-            assert!(Defect::named(name).is_some(), "{name}");
+        for (guard, name, _) in Guard::ALL {
+            assert_eq!(Defect::named(name).is_some(), *guard != Guard::FewLeftOut, "{name}");
         }
     }
 

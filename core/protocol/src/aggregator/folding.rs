@@ -75,8 +75,7 @@ impl<C: Checks> Aggregator<C> {
         self.relays.iter_mut().for_each(|relays| relays.open(&live));
         let previous = self.current.take();
         if let Some(previous) = &previous {
-            self.absentees.waive_if_needed(previous, live.header.previous.round);
-            self.absentees.add(previous, &self.checks, out);
+            previous.report_missed_repeat(out);
         }
         let mut current =
             LiveRound::new(live, digest, union, previous.as_ref(), self.now, self.config.fold_deadline);
@@ -101,8 +100,6 @@ impl<C: Checks> Aggregator<C> {
             && let Some(registry) = self.replicas.pinned(current.header().clients)
         {
             current.pin(registry.clone());
-            let is_linked = |client: &PeerId| self.clients.contains_key(client);
-            current.leave_out(self.absentees.next_round(), is_linked, &self.checks, out);
             self.show_to_all(out);
         }
     }
@@ -157,12 +154,6 @@ impl<C: Checks> Aggregator<C> {
     /// Ends the fold if it is complete, and sends the servers its turnout or aggregate if that is due.
     pub(super) fn advance_round(&mut self, out: &mut Outbox) {
         let (now, resend) = (self.now, self.config.resend);
-        for client in self.current.as_mut().map_or_else(Vec::new, |current| current.recall(now, &self.checks))
-        {
-            if self.clients.contains_key(&client) {
-                self.show(client, out);
-            }
-        }
         let Some(current) = &mut self.current else { return };
         current.finish(now, &self.checks, out);
         current.forward(now, resend, self.servers.keys().filter(|server| self.belief.believes(server)), out);

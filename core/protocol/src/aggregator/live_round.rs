@@ -5,10 +5,8 @@ mod sums;
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
-use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::absentees::are_few;
 use super::fold_timer::FoldTimer;
 use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
@@ -38,8 +36,6 @@ pub(crate) struct LiveRound {
     eligible: usize,
     /// The minimum number of participants.
     floor: u32,
-    /// Eligible clients that are not shown the header unless the floor needs them.
-    left_out: BTreeSet<PeerId>,
     /// When the header arrived.
     since: Time,
     /// When the fold ends, if it has reached the participant floor.
@@ -88,7 +84,6 @@ impl LiveRound {
             eligible: index(header.clients.count.saturating_sub(refused.count_ones())),
             refused,
             floor: header.min_participants,
-            left_out: BTreeSet::new(),
             since: now,
             timer,
             clients: None,
@@ -135,37 +130,6 @@ impl LiveRound {
         self.clients = Some(clients);
     }
 
-    /// Leaves these clients out of a pinned round, unless they are too many or the other linked clients cannot reach
-    /// the floor.
-    pub(crate) fn leave_out(
-        &mut self,
-        mut absentees: BTreeSet<PeerId>,
-        is_linked: impl Fn(&PeerId) -> bool,
-        checks: &impl Checks,
-        out: &mut Outbox,
-    ) {
-        absentees.retain(|client| self.place_of(client).is_some_and(|place| !self.refused.get(place)));
-        let (count, eligible) = (absentees.len(), self.eligible);
-        let others = || {
-            (0..)
-                .zip(self.clients.iter().flat_map(ClientRegistry::iter))
-                .filter(|(place, (client, _))| {
-                    !self.refused.get(*place) && is_linked(client) && !absentees.contains(*client)
-                })
-                .count()
-        };
-        if count > 0 && are_few(count, eligible, checks) && others() >= index(self.floor.max(1)) {
-            self.left_out = absentees;
-            let [count, eligible] = [count, eligible].map(|number| number.try_into().unwrap_or(u32::MAX));
-            out.report(Report::ClientsLeftOut { round: self.header.round, count, eligible });
-        }
-    }
-
-    /// Whether the fold has ended while clients were left out.
-    pub(crate) fn has_left_out(&self) -> bool {
-        !self.left_out.is_empty() && !self.is_folding()
-    }
-
     /// Makes a repeat wait for exactly the participants of the previous round of its series. If this process has not
     /// folded that round, the repeat takes no envelope, and its turnout counts every client as absent.
     pub(crate) fn continue_series(&mut self, previous: Option<Self>, checks: &impl Checks) {
@@ -192,26 +156,10 @@ impl LiveRound {
         self.header.repeat.is_some() && self.eligible == 0
     }
 
-    /// The clients that have not answered a repeat by the fold deadline. One that declines is not among them, because a
-    /// server can give it a reason to.
-    pub(crate) fn absentees(&self) -> impl Iterator<Item = PeerId> {
-        let is_late = self.header.repeat.is_some() && self.is_folding() && self.told.is_some();
-        let clients = self.clients.iter().filter(move |_| is_late).flat_map(ClientRegistry::iter);
-        let is_missing = |place: u32| !self.refused.get(place) && !self.participants.has_answered(place);
-        (0..).zip(clients).filter(move |(place, _)| is_missing(*place)).map(|(_, (client, _))| *client)
-    }
-
-    /// Admits and returns the clients that were left out, if the fold deadline has passed below the floor.
-    pub(crate) fn recall(&mut self, now: Time, checks: &impl Checks) -> Vec<PeerId> {
-        let is_needed = !self.left_out.is_empty() && self.timer.ends_at() <= now && !self.has_enough(checks);
-        if is_needed { core::mem::take(&mut self.left_out).into_iter().collect() } else { Vec::new() }
-    }
-
     /// Sends a client the header with its place, unless the fold is over.
     pub(crate) fn show(&self, client: PeerId, out: &mut Outbox) {
         if let (Stage::Folding(_), Some(clients)) = (&self.stage, &self.clients)
             && !self.is_orphan()
-            && !self.left_out.contains(&client)
         {
             out.push(Effect::Send { to: client, bytes: self.shown.to(clients.proof(&client).as_ref()) });
         }
@@ -239,7 +187,7 @@ impl LiveRound {
         if clients.at(place).is_none_or(|(_, bundle)| bundle.epoch != envelope.epoch) {
             return Err(Refused::StaleEpoch);
         }
-        if self.refused.get(place) || self.left_out.contains(&from) {
+        if self.refused.get(place) {
             return Err(Refused::RefusedClient);
         }
         if envelope.body.len() != header.params.vector_bytes() {
@@ -328,13 +276,12 @@ impl LiveRound {
     /// Ends the fold once all eligible clients are in, or its time is up and enough are in.
     pub(crate) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
         let count = self.participants.count();
-        let expected = self.eligible.saturating_sub(self.left_out.len());
         if !self.is_folding() || !self.has_enough(checks) {
             return;
         }
         self.tell_at = Time::NEVER;
-        self.timer.update(now, count, expected);
-        if (count == expected || self.timer.ends_at() <= now)
+        self.timer.update(now, count, self.eligible);
+        if (count == self.eligible || self.timer.ends_at() <= now)
             && let Stage::Folding(fold) = &mut self.stage
         {
             let participants = self.participants.bitmap().clone();
@@ -467,15 +414,6 @@ impl LiveRound {
                 clients.set().root,
                 header.clients.root,
                 "the registry of round {} differs from the one in its header",
-                header.round
-            );
-        }
-        for client in &self.left_out {
-            let is_eligible =
-                self.place_of(client).is_some_and(|it| !self.refused.get(it) && !folded.get(it));
-            assert!(
-                is_eligible,
-                "client {client} is left out of round {}, but is unregistered, refused or already folded",
                 header.round
             );
         }

@@ -204,7 +204,7 @@ fn a_keyring_unblinds_a_repeat_only_for_the_clients_of_the_first_round() {
 }
 
 #[test]
-fn a_client_that_misses_a_repeat_ends_the_series_and_is_left_out_of_16_rounds() {
+fn a_client_that_misses_a_repeat_ends_the_series_and_is_in_the_next_round() {
     let mut world = World::coded(None, CLIENTS, HALF);
     assert!(world.run(MINUTE, |world| world.records.len() == 4));
     world.link(FIRST_CLIENT, AGGREGATOR, false);
@@ -213,35 +213,9 @@ fn a_client_that_misses_a_repeat_ends_the_series_and_is_left_out_of_16_rounds() 
     assert!(world.now.since(begin) < Duration::from_secs(6), "the leader does not wait for the deadline");
     world.link(FIRST_CLIENT, AGGREGATOR, true);
     assert_eq!(world.finish(), [Outcome::Collided; CLIENTS]);
-    assert!(world.run(2 * MINUTE, |world| world.records.len() == 4 + 17));
-    let sizes: Vec<_> = world.records[4..].iter().map(|record| record.participants.count_ones()).collect();
-    assert_eq!(sizes, [&[3; 16][..], &[4]].concat());
-    assert!(world.repeats().is_empty());
-}
-
-#[test]
-fn no_client_is_left_out_if_many_miss_a_repeat() {
-    let mut world = World::coded(None, CLIENTS, HALF);
-    assert!(world.run(MINUTE, |world| world.records.len() == 4));
-    let absent = [FIRST_CLIENT, FIRST_CLIENT + 1];
-    absent.into_iter().for_each(|client| world.link(client, AGGREGATOR, false));
-    assert!(world.run(MINUTE, |world| world.abandoned == 1));
-    absent.into_iter().for_each(|client| world.link(client, AGGREGATOR, true));
-    assert!(world.run(MINUTE, |world| world.records.len() == 6));
+    assert!(world.run(MINUTE, |world| world.records.len() >= 6));
     assert_eq!(world.records[5].participants.count_ones(), 4);
-}
-
-#[test]
-fn clients_that_missed_a_repeat_return_if_the_floor_needs_them() {
-    let mut world = World::coded(None, CLIENTS, HALF);
-    assert!(world.run(MINUTE, |world| world.records.len() == 4));
-    world.link(FIRST_CLIENT, AGGREGATOR, false);
-    assert!(world.run(MINUTE, |world| world.records.len() == 5));
-    world.link(FIRST_CLIENT, AGGREGATOR, true);
-    world.link(FIRST_CLIENT + 1, AGGREGATOR, false);
-    world.link(FIRST_CLIENT + 2, AGGREGATOR, false);
-    assert!(world.run(Duration::from_secs(12), |world| world.records.len() == 6));
-    assert_eq!(world.abandoned, 1);
+    assert!(world.repeats().is_empty());
 }
 
 #[test]

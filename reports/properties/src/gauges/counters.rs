@@ -102,7 +102,6 @@ impl Counters {
             Fact::ClientRefused { server, .. } => {
                 self.count("zipnet_clients_refused_total", label("server", &server.short()))
             }
-            Fact::ClientsLeftOut { count, .. } => self.add("zipnet_clients_left_out_total", (*count).into()),
             Fact::EvidenceRejected { reason, .. } => {
                 self.count("zipnet_attestation_rejected_total", label("reason", reason))
             }

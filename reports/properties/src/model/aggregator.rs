@@ -25,7 +25,6 @@ use self::common::{Envelopes, Records, is_granted, judge_malformed, judge_sender
 use self::outcomes::{Countersigned, Known};
 use self::relays::Relays;
 use self::replica::Replica;
-use self::series::Absentees;
 use self::servers::Servers;
 use super::log::sound;
 use super::turn::{PAUSE_MAX, Turn, Verdict, exactly, need, obstacle};
@@ -42,7 +41,6 @@ pub(super) struct Aggregator {
     allowed: Option<BTreeSet<PeerId>>,
     newest: LiteMap<LogId, Round>,
     log: Log,
-    absentees: Absentees,
     countersigned: Countersigned,
 }
 
@@ -102,8 +100,6 @@ struct Fold {
     assigned: LiteMap<PeerId, BTreeSet<u32>>,
     /// How many envelopes it needs.
     floor: usize,
-    /// Clients that have missed a repeat, as long as the floor does not need them.
-    left_out: BTreeSet<PeerId>,
     /// Its deadline has passed.
     is_late: bool,
     /// When it reached its floor.
@@ -131,7 +127,6 @@ impl Aggregator {
             allowed: None,
             newest,
             log,
-            absentees: Absentees::default(),
             countersigned,
         }
     }
@@ -289,9 +284,7 @@ impl Aggregator {
                     && is_granted(&mut client.shown_at, self.config.resend, turn.now);
                 let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                 // A relay may have passed on the same bundle before.
-                if fold.is_none_or(|fold| !fold.left_out.contains(&from))
-                    && (!self.relays.is_used || (is_new && is_owed && !self.relays.has_served(&from)))
-                {
+                if !self.relays.is_used || (is_new && is_owed && !self.relays.has_served(&from)) {
                     let conditions = [
                         (fold.is_some(), "none is open"),
                         (is_owed, "it is neither registered nor awaited, or has just got it"),
@@ -418,7 +411,6 @@ impl Aggregator {
             paths: BTreeMap::new(),
             assigned: LiteMap::new(),
             floor: header.min_participants.max(1) as usize,
-            left_out: BTreeSet::new(),
             is_late: false,
             floor_at: None,
             stage: Stage::Folding,
@@ -427,9 +419,7 @@ impl Aggregator {
             if header.repeat.is_none() {
                 self.relays.begin_series(self.clients.keys());
             }
-            previous
-                .iter()
-                .try_for_each(|previous| self.absentees.note(previous, header.previous.round, turn))?;
+            previous.iter().try_for_each(|previous| previous.judge_missed_repeat(turn))?;
             if header.repeat.is_some() {
                 fold.clients = fold.repeat(previous);
                 fold.shows(self.clients.keys().filter(|client| !self.relays.has_served(client)), turn)?;
@@ -453,17 +443,10 @@ impl Aggregator {
                         self.log.registries.iter().find(|registry| registry.set() == fold.header.clients)
                 {
                     fold.clients = Some(pinned.clone());
-                    let is_linked =
-                        |client: &PeerId| self.clients.contains_key(client) || self.relays.serve(client);
-                    self.absentees.leave_out(fold, is_linked, turn)?;
                     fold.shows(self.clients.keys(), turn)?;
                 }
                 fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;
-                let is_direct =
-                    |client: &PeerId| self.clients.contains_key(client) && !self.relays.has_served(client);
-                fold.judge_left_out(is_direct, turn)?;
-                let excluded = fold.refused.len() + fold.left_out.len();
-                let eligible = (fold.header.clients.count as usize).saturating_sub(excluded);
+                let eligible = (fold.header.clients.count as usize).saturating_sub(fold.refused.len());
                 let folded = turn.jobs().find_map(|job| {
                     if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }
                 });
@@ -621,7 +604,7 @@ impl Aggregator {
 
 impl Fold {
     /// Checks that linked clients are sent their positions, in the step in which the round's registry becomes known.
-    fn shows<'a>(&self, linked: impl Iterator<Item = &'a PeerId>, turn: &Turn<'_>) -> Verdict {
+    fn shows<'a>(&self, mut linked: impl Iterator<Item = &'a PeerId>, turn: &Turn<'_>) -> Verdict {
         let Some(pinned) = &self.clients else { return Ok(()) };
         let shows = |client| {
             turn.tells(
@@ -629,23 +612,19 @@ impl Fold {
                 |told| matches!(told, Message::LiveFor { place, .. } if *place == pinned.proof(client)),
             )
         };
-        need(
-            linked.filter(|client| !self.left_out.contains(client)).all(shows),
-            "fails to send a client its position in a live round",
-        )
+        need(linked.all(shows), "fails to send a client its position in a live round")
     }
 
     /// Whether a client may take part and has not done so yet.
     fn lacks(&self, client: &PeerId) -> bool {
         let place = self.clients.as_ref().and_then(|clients| clients.index_of(client));
         place.is_some_and(|place| !self.refused.contains(&place) && !self.heard.contains(&place))
-            && !self.left_out.contains(client)
     }
 
     /// A client's position in the registry, if its envelope is valid.
     fn place_of(&self, client: &PeerId, envelope: &Envelope) -> Option<u32> {
         place_of((&self.header, self.digest), self.clients.as_ref()?, (client, envelope))
-            .filter(|place| !self.refused.contains(place) && !self.left_out.contains(client))
+            .filter(|place| !self.refused.contains(place))
     }
 }
 

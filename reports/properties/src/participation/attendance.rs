@@ -51,8 +51,6 @@ struct Client {
     due: Option<(LogId, RegistryVersion, Round)>,
     /// The first round that it has missed, and when. A reason to decline that round may still be on its way.
     missed: Option<(Round, Time)>,
-    /// For how many first rounds it may be left out, because a fault has made it miss a repeat.
-    left_out: u64,
     delays: Delays,
 }
 
@@ -97,13 +95,6 @@ impl Attendance {
             Seen::Fact(Fact::RoundOpened { .. }) => self.has_rounds = true,
             Seen::Fact(Fact::EvidenceRejected { peer, .. }) if subject.role != Role::Client => {
                 self.clients.get_mut(peer).into_iter().for_each(Client::excuse);
-            }
-            Seen::Fact(Fact::RepeatMissed { client, .. }) => {
-                // A process that has not sealed yet inherits the absence of the one before it.
-                let is_excused = |it: &&mut Client| it.due.is_none() || it.stage != Stage::Joined;
-                if let Some(client) = self.clients.get_mut(client).filter(is_excused) {
-                    client.left_out = grace::ROUNDS_LEFT_OUT + 1;
-                }
             }
             Seen::Step(Step::Serves(Some(log), Some(registry))) if is_calm => {
                 for (peer, client) in &mut self.clients {
@@ -227,12 +218,11 @@ impl Attendance {
             let is_due = client.due.is_some_and(|(log, version, round)| {
                 log == header.log && version <= header.clients.version && round <= header.round
             });
-            if is_due && client.left_out == 0 {
+            if is_due {
                 self.cases += 1;
                 client.missed =
                     client.missed.or((!participants.contains(peer)).then_some((header.round, now)));
             }
-            client.left_out = client.left_out.saturating_sub(1);
         }
         Ok(())
     }
@@ -305,23 +295,16 @@ mod tests {
     }
 
     #[test]
-    fn a_missed_repeat_is_penalized_only_after_a_fault_such_as_a_restart() {
-        let missed = Fact::RepeatMissed { client: peer("client-1"), round: Round(1) };
-        assert!(is_noticed("aggregator-1", Seen::Fact(&missed)));
-        for is_penalized in [false, true] {
-            let (mut judge, bundle, mut registry) = (judge(), bundle("client-1"), ClientRegistry::new());
-            judge.see("client-1", started()).unwrap();
-            judge.see("client-1", Seen::Drawn(&bundle.round_key)).unwrap();
-            registry.apply(&[bundle], &[], Counter(1));
-            judge
-                .see("aggregator-1", Seen::Step(Step::Serves(Some(header(1, 1).log), Some(&registry))))
-                .unwrap();
-            if is_penalized {
-                judge.see("aggregator-1", Seen::Fact(&missed)).unwrap();
-            }
-            judge.partial("server-1", 2, &["client-2"]).unwrap();
-            judge.pass(Duration::from_secs(3));
-            assert_eq!(judge.partial("server-1", 3, &["client-2"]).is_ok(), is_penalized);
-        }
+    fn a_restarted_client_is_due_once_it_is_registered_although_it_has_missed_a_repeat() {
+        let (mut judge, bundle, mut registry) = (judge(), bundle("client-1"), ClientRegistry::new());
+        judge.see("client-1", started()).unwrap();
+        judge.see("client-1", Seen::Drawn(&bundle.round_key)).unwrap();
+        registry.apply(&[bundle], &[], Counter(1));
+        judge.see("aggregator-1", Seen::Step(Step::Serves(Some(header(1, 1).log), Some(&registry)))).unwrap();
+        judge.fact("aggregator-1", Fact::RepeatMissed { client: peer("client-1"), round: Round(1) }).unwrap();
+
+        judge.partial("server-1", 2, &["client-2"]).unwrap();
+        judge.pass(Duration::from_secs(3));
+        judge.partial("server-1", 3, &["client-2"]).unwrap_err();
     }
 }

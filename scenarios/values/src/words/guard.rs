@@ -225,7 +225,7 @@ words! {
         NoSelection = "no-selection",
         /// An aggregator takes a client's envelopes of a series from one path only.
         OnePath = "one-path",
-        /// An aggregator leaves out at most an eighth of the clients for having missed a repeat.
+        /// No node has this rule. A stored scenario that names it opens, but cannot run.
         FewLeftOut = "few-left-out",
         /// A node dials an address again after a failure.
         DialsAgain = "dials-again",

@@ -76,8 +76,7 @@ words! {
         /// It counts the envelopes that the aggregator has received as part of the sums of relays. It has one value for
         /// each relay.
         RelayedEnvelopes = "zipnet_relayed_envelopes_total",
-        /// It counts the clients that the aggregator has left out of a round because they had missed a repeat. A client
-        /// counts once for each such round, even if the aggregator admits it after all to reach the participant floor.
+        /// It is always 0, and exists for stored scenarios.
         ClientsLeftOut = "zipnet_clients_left_out_total",
         /// It counts the envelopes that this client has sealed, including cover traffic.
         EnvelopesSealed = "zipnet_envelopes_sealed_total",

@@ -11,7 +11,7 @@ use crate::run::Run;
 use crate::site::Site;
 use crate::site::cast::NodeId;
 
-/// A stall cause lasts if a node reports it throughout this time. A client that missed a repeat may be out for 29 rounds.
+/// A stall cause lasts if a node reports it throughout this time.
 pub(super) const LASTING: Timeout = Timeout::new(60, 32);
 
 /// How often nodes are asked whether they still report a cause.

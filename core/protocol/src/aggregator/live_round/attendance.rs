@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use super::LiveRound;
+use crate::machine::{Outbox, Report};
 use crate::types::bitmap::{Bitmap, index};
 use crate::types::id::PeerId;
 use crate::wire::registry::ClientRegistry;
@@ -12,6 +13,19 @@ impl LiveRound {
     pub(crate) fn awaits(&self, client: &PeerId) -> bool {
         let is_missing = |place: u32| self.admits(place) && !self.participants.bitmap().get(place);
         self.is_folding() && self.place_of(client).is_some_and(is_missing)
+    }
+
+    /// Names the clients that have not answered a repeat by the fold deadline, and so have ended its series. One that
+    /// declines is not among them, because a server can give it a reason to.
+    pub(crate) fn report_missed_repeat(&self, out: &mut Outbox) {
+        if self.header.repeat.is_none() || !self.is_folding() || self.told.is_none() {
+            return;
+        }
+        for (place, (client, _)) in (0..).zip(self.clients.iter().flat_map(ClientRegistry::iter)) {
+            if !self.refused.get(place) && !self.participants.has_answered(place) {
+                out.report(Report::RepeatMissed { client: *client, round: self.header.round });
+            }
+        }
     }
 
     /// The clients of the last attempt that have no envelope in it.

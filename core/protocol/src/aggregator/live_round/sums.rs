@@ -35,7 +35,7 @@ impl LiveRound {
     /// Whether the client at this place may take part.
     pub(crate) fn admits(&self, place: u32) -> bool {
         let client = self.clients.as_ref().and_then(|clients| clients.at(place));
-        client.is_some_and(|(client, _)| !self.refused.get(place) && !self.left_out.contains(client))
+        client.is_some() && !self.refused.get(place)
     }
 
     /// On a relay: admits only these clients, and those that are already folded.

@@ -1,4 +1,4 @@
-//! Which clients a fold waits for during key changes and penalties, and which it names as absent.
+//! Which clients a fold waits for during key changes and after a missed repeat, and which it names as absent.
 
 use std::sync::Arc;
 
@@ -79,24 +79,16 @@ fn after_a_missed_repeat() -> (Play<Aggregator<Strict>>, LiveHeader) {
 }
 
 #[test]
-fn a_penalized_client_is_admitted_at_once_if_too_few_others_are_linked() {
+fn a_client_that_has_missed_a_repeat_is_reported_and_gets_the_next_header() {
     let (mut play, live) = after_a_missed_repeat();
-    play.feed(Input::Unlinked { peer: play.cast.client(1) });
-    assert_eq!(
-        shown(&from_server(&mut play, &Message::Live(live))),
-        [0, 2, 3].map(|it| play.cast.client(it))
-    );
-}
+    let effects = from_server(&mut play, &Message::Live(live));
 
-#[test]
-fn a_penalized_client_is_admitted_at_the_deadline_if_too_few_others_answer() {
-    let (mut play, live) = after_a_missed_repeat();
-    let effects = from_server(&mut play, &Message::Live(live.clone()));
-    assert_eq!(shown(&effects), [1, 2, 3].map(|it| play.cast.client(it)));
-    answer(&mut play, &[2, 3], &live);
-    assert_eq!(shown(&play.wait(FOLD_DEADLINE)), [play.cast.client(0)]);
-    answer(&mut play, &[0], &live);
-    assert_eq!(folded(&play.wait(FOLD_DEADLINE)), [0, 2, 3]);
+    let missed = effects.iter().filter_map(|effect| match effect {
+        Effect::Report(Report::RepeatMissed { client, round }) => Some((*client, *round)),
+        _ => None,
+    });
+    assert_eq!(Vec::from_iter(missed), [(play.cast.client(0), Round(2))]);
+    assert_eq!(shown(&effects), [0, 1, 2, 3].map(|it| play.cast.client(it)));
 }
 
 #[test]

@@ -164,12 +164,12 @@ impl Aggregator {
             }
             fold.assigned.insert(relay, assignment.clients.iter_ones().collect());
             for (place, client) in fold.eligible() {
-                let (is_assigned, is_left_out) =
-                    (assignment.clients.get(place), fold.left_out.contains(&client));
                 let is_behind = self.relays.sole.get(&client) == Some(&Some(relay))
                     && self.relays.clients.contains_key(&client);
-                need(!(is_assigned && is_left_out), "assigns a client that it leaves out")?;
-                need(is_assigned || is_left_out || !is_behind, "fails to assign a client to its only relay")?;
+                need(
+                    assignment.clients.get(place) || !is_behind,
+                    "fails to assign a client to its only relay",
+                )?;
             }
             let pinned = fold.clients.as_ref().ok_or("assigns a round whose registry it does not have")?;
             let is_exact = assignment.registry == change(link.registry.replace(pinned.clone()), pinned);
