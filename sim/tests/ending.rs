@@ -527,13 +527,12 @@ fn a_full_disk_excuses_an_exit_only_on_request() {
 }
 
 #[test]
-fn messages_expire_by_default_only_if_sent_as_join() {
+fn messages_expire_at_a_suspension_and_by_the_deadline_of_join() {
     let short = "[recommended]\nsend_as_join.within = '1s'";
     for (flags, table, arguments, verb, outcome) in [
-        (&[][..], "[recommended]", "", "suspend", "landed"),
-        (&["--recommended"], "", "", "suspend", "dropped"),
-        (&["--recommended"], "[recommended]", "", "suspend", "dropped"),
-        (&["--recommended"], "", ", expires_at_suspension = false", "suspend", "landed"),
+        (&[][..], "[recommended]", "", "pause", "landed"),
+        (&[], "", "", "suspend", "dropped"),
+        (&["--recommended"], "", ", expires_at_suspension = false", "suspend", "dropped"),
         (&[], short, "", "pause", "dropped"),
         (&[], short, ", deadline = '1h'", "pause", "landed"),
     ] {

@@ -42,7 +42,7 @@ use crate::status::{Nodes, View};
 pub enum Control {
     Stop,
     Publish { request: RequestId, payload: Vec<u8>, reply: Option<Replies> },
-    Submit { request: RequestId, payload: Vec<u8>, expiry: Expiry, reply: Replies },
+    Submit { request: RequestId, payload: Vec<u8>, within: Option<Duration>, reply: Replies },
     Expire(RequestId),
     Nodes(oneshot::Sender<Nodes>),
     Transfer { to: Option<PeerId>, reply: oneshot::Sender<Result<PeerId, NoTransfer>> },
@@ -96,15 +96,6 @@ pub struct Replies {
     pub fate: oneshot::Sender<Settled>,
 }
 
-/// When a message [expires](Handle::expire) by itself. By default, it never does.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Expiry {
-    /// How long it may wait after the client has accepted it, including any suspension of the machine.
-    pub within: Option<Duration>,
-    /// Whether it is dropped after a suspension. A message in an envelope is dropped only if that one stays unread.
-    pub at_suspension: bool,
-}
-
 /// Everything that a [`Receipt`] reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settled {
@@ -112,7 +103,7 @@ pub struct Settled {
     pub fate: Fate,
     /// The number of participants in that round, if the message is in a record.
     pub participants: Option<u32>,
-    /// Whether it was dropped because of [`Expiry::at_suspension`].
+    /// Whether it was dropped because the machine was suspended while it waited.
     pub by_suspension: bool,
 }
 
@@ -275,18 +266,18 @@ impl Handle {
         request: RequestId,
         payload: Vec<u8>,
     ) -> Option<Result<Receipt, PublishError>> {
-        self.submit_with(request, payload, Expiry::default()).await
+        self.submit_with(request, payload, None).await
     }
 
-    /// Like [`Self::submit`], for a message that expires.
+    /// Like [`Self::submit`], for a message that [expires](Self::expire) this long after the client has accepted it.
     pub async fn submit_with(
         &self,
         request: RequestId,
         payload: Vec<u8>,
-        expiry: Expiry,
+        within: Option<Duration>,
     ) -> Option<Result<Receipt, PublishError>> {
         let ((accepted, answer), (fate, receipt)) = (oneshot::channel(), oneshot::channel());
-        self.send(Control::Submit { request, payload, expiry, reply: Replies { accepted, fate } });
+        self.send(Control::Submit { request, payload, within, reply: Replies { accepted, fate } });
         Some(answer.await.ok()?.map(|()| Receipt(receipt)))
     }
 

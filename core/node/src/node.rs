@@ -2,7 +2,7 @@
 
 use zipnet_core::checks::Checks;
 pub use zipnet_link::control::{
-    Controls, Distribution, Exit, Expiry, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, Settled, control,
+    Controls, Distribution, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, Settled, control,
 };
 use zipnet_link::{drivers::client, drivers::reader};
 

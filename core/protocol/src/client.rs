@@ -121,17 +121,16 @@ pub enum Input {
         /// The message, of at most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
         payload: Vec<u8>,
     },
-    /// Limits the wait of the message that was just published. Once it is [overdue](Client::overdue), it is sealed in no
+    /// Gives the message that was just published a deadline. Once it is [overdue](Client::overdue), it is sealed in no
     /// further first round.
     Limit {
         /// The id under which the message was published.
         request: RequestId,
         /// When it becomes overdue. A deadline also affects how [attempts](ATTEMPTS_MAX) are counted.
-        deadline: Option<Time>,
-        /// Whether [`Input::Resumed`] makes it overdue, as soon as it is in no envelope that could be read.
-        at_suspension: bool,
+        deadline: Time,
     },
-    /// The machine was suspended since the last input.
+    /// The machine was suspended since the last input. Every message is then overdue, as soon as it is in no envelope
+    /// that could be read, because it would appear just as its author returns.
     Resumed,
     /// A message is withdrawn or [overdue](Client::overdue). It is reported at once, and never sealed again: as
     /// `Outcome::Dropped` if it is in no envelope, otherwise as `Outcome::Unknown`. Round 0 stands for no round.
@@ -173,9 +172,7 @@ impl fmt::Debug for Input {
         match self {
             Self::Common(input) => input.fmt(f),
             Self::Publish { request, payload } => write!(f, "Publish({request:?}, {} bytes)", payload.len()),
-            Self::Limit { request, deadline, at_suspension } => {
-                write!(f, "Limit({request:?}, {deadline:?}, {at_suspension})")
-            }
+            Self::Limit { request, deadline } => write!(f, "Limit({request:?}, {deadline:?})"),
             Self::Resumed => f.write_str("Resumed"),
             Self::UncountedTime(time) => write!(f, "UncountedTime({time:?})"),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
@@ -444,8 +441,8 @@ impl<C: Checks> Client<C> {
                 // Skip `advance`, for the same reason as above.
                 return self.check();
             }
-            Input::Limit { request, deadline, at_suspension } => {
-                self.queue.limit(request, deadline, at_suspension);
+            Input::Limit { request, deadline } => {
+                self.queue.limit(request, deadline);
                 return self.check();
             }
             // These two have no effects, so that the driver can put them before any input.

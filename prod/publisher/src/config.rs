@@ -38,7 +38,6 @@ pub struct Config {
     /// Always a client's configuration.
     node: NodeConfig,
     pub(crate) connect_timeout: Duration,
-    pub(crate) drops_at_suspension: bool,
     /// See [`Config::for_page`].
     pub(crate) is_for_page: bool,
     /// See [`Config::for_member`].
@@ -131,7 +130,6 @@ impl Config {
         Ok(Self {
             node,
             connect_timeout: CONNECT_TIMEOUT,
-            drops_at_suspension: false,
             is_for_page: false,
             member: None,
             from: None,
@@ -342,14 +340,6 @@ impl Config {
     #[must_use]
     pub const fn connect_timeout(mut self, timeout: Duration) -> Self {
         self.connect_timeout = timeout;
-        self
-    }
-
-    /// Whether a publisher drops its queued messages after the machine was suspended, because they would appear just as
-    /// their author returns; see [`crate::Settled::by_suspension`]. By default, they wait until their deadlines.
-    #[must_use]
-    pub const fn drop_at_suspension(mut self, drops: bool) -> Self {
-        self.drops_at_suspension = drops;
         self
     }
 

@@ -13,7 +13,7 @@ use zipnet_core::machine::{Outcome, Report, RequestId};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Refusal;
-use zipnet_link::control::{self, Consumer, Expiry};
+use zipnet_link::control::{self, Consumer};
 use zipnet_link::status;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::presence::{just_joined, linger};
@@ -34,7 +34,6 @@ pub struct Publisher {
     running: Running,
     instance: String,
     timeout: Duration,
-    drops_at_suspension: bool,
     /// Changes whenever a round includes this client.
     counted_in: watch::Receiver<()>,
     last: AtomicU64,
@@ -74,7 +73,7 @@ impl Publisher {
 
     async fn start(config: Config, consumer: Option<Arc<dyn Consumer>>) -> Result<Self, ConnectError> {
         let awaited: &[Role] = if config.is_for_page { &[] } else { &[Role::Aggregator] };
-        let (timeout, drops_at_suspension) = (config.connect_timeout, config.drops_at_suspension);
+        let timeout = config.connect_timeout;
         let (counting, counted_in) = watch::channel(());
         let rounds = Arc::new(AtomicU64::new(0));
         let sealed = Arc::clone(&rounds);
@@ -106,16 +105,7 @@ impl Publisher {
         )
         .await?;
         drop(tokio::spawn(report_returns(gaps, running.handle.clone(), Arc::clone(&rounds), warn.clone())));
-        Ok(Self {
-            running,
-            instance,
-            timeout,
-            drops_at_suspension,
-            counted_in,
-            last: AtomicU64::new(0),
-            rounds,
-            warn,
-        })
+        Ok(Self { running, instance, timeout, counted_in, last: AtomicU64::new(0), rounds, warn })
     }
 
     /// Waits until a round includes this publisher, so that the next one can take its messages. An instance that lacks
@@ -170,6 +160,8 @@ impl Publisher {
     /// Queues a message for one of the next rounds. A slot pads it with zeros, so trailing zeros are lost. A coded
     /// instance delivers its exact bytes, and reports the outcome once the round and its repeats are over.
     ///
+    /// A message that is queued while the machine is suspended is [dropped](Settled::by_suspension).
+    ///
     /// While [`Publisher::status`] has the note `just-joined`, an observer can attribute the message to this publisher.
     ///
     /// # Errors
@@ -180,7 +172,7 @@ impl Publisher {
 
     /// Like [`Publisher::send`], with a deadline. When it passes, the receipt resolves and the message goes into no further
     /// round: to [`Outcome::Dropped`] if it was still queued, and to [`Outcome::Unknown`] if it is in a round that has not
-    /// finished, where it may still land. The time also passes while the machine is suspended.
+    /// finished, where it may still land.
     ///
     /// # Errors
     /// As [`Publisher::send`].
@@ -200,8 +192,7 @@ impl Publisher {
     async fn submit(&self, payload: Vec<u8>, within: Option<Duration>) -> Result<Receipt, SendError> {
         let request = RequestId(self.last.fetch_add(1, Ordering::Relaxed).wrapping_add(1));
         let client = self.running.handle.clone();
-        let expiry = Expiry { within, at_suspension: self.drops_at_suspension };
-        match client.submit_with(request, payload, expiry).await {
+        match client.submit_with(request, payload, within).await {
             Some(Ok(outcome)) => Ok(Receipt { outcome, withdrawer: Withdrawer { client, request } }),
             Some(Err(PublishError::TooLong { bytes, payload_bytes })) => {
                 Err(SendError::TooLong { bytes, payload_bytes })
@@ -324,8 +315,8 @@ impl Withdrawer {
 pub struct Settled {
     /// What became of the message.
     pub delivery: Delivery,
-    /// Whether [`Config::drop_at_suspension`] dropped the message. Sending it again at once would point to its author,
-    /// who has just returned.
+    /// Whether the message was dropped because the machine was suspended while it waited. Sending it again at once would
+    /// point to its author, who has just returned.
     pub by_suspension: bool,
 }
 

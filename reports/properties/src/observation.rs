@@ -16,7 +16,7 @@ use zipnet_core::types::id::{Digest, GroupId, PeerId, Role, Round};
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 use zipnet_link::config::Config;
-use zipnet_link::control::{Expiry, Fate};
+use zipnet_link::control::Fate;
 use zipnet_link::status::View;
 
 pub use self::reading::{Held, MemberList, Read};
@@ -119,8 +119,8 @@ pub enum Seen<'a> {
     Submits {
         /// The message.
         request: RequestId,
-        /// When it is to expire.
-        expiry: Expiry,
+        /// How long it may wait.
+        within: Option<Duration>,
     },
     /// The publisher withdraws this message.
     Expires(RequestId),

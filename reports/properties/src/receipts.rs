@@ -450,8 +450,10 @@ mod tests {
             judge.see("client-1", Seen::Sealed { request, header: header_digest(round, 1) })
         };
         let after_three = |deadline, servers: &[&str]| {
-            let (mut judge, limit) = (judge(), Input::Limit { request, deadline, at_suspension: false });
-            judge.step("client-1", limit, &Outbox::new()).expect("a limit");
+            let mut judge = judge();
+            if let Some(deadline) = deadline {
+                judge.step("client-1", Input::Limit { request, deadline }, &Outbox::new()).expect("a limit");
+            }
             (2..=3).try_for_each(|round| seal(&mut judge, round)).expect("three attempts");
             for server in servers {
                 (1..=3).try_for_each(|round| judge.fact(server, disclaimed(round))).expect("disclaimers");

@@ -98,16 +98,8 @@ pub(crate) async fn act<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResul
         Do::Retire { node, dead, refused } => retirement::retire(run, node, *dead, *refused).await,
         Do::Suspect { node, by } => retirement::suspect(run, node, by).await,
 
-        Do::Publish { node, payload, deadline, withdraw_after, expires_at_suspension } => {
-            messages::publish(
-                run,
-                node,
-                payload,
-                deadline.as_ref(),
-                withdraw_after.as_ref(),
-                *expires_at_suspension,
-            )
-            .await
+        Do::Publish { node, payload, deadline, withdraw_after, .. } => {
+            messages::publish(run, node, payload, deadline.as_ref(), withdraw_after.as_ref()).await
         }
 
         Do::Upgrade { node, image, .. } => {

@@ -576,8 +576,6 @@ pub struct Submission {
     pub deadline: Option<Duration>,
     /// When the publisher withdraws it, if ever.
     pub withdraw_after: Option<Duration>,
-    /// Whether a suspension drops it from the queue.
-    pub expires_at_suspension: bool,
 }
 
 /// An operator command to a server.

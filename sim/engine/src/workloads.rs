@@ -109,9 +109,7 @@ fn write<S: Site>(
     client: NodeId,
     round: &mut Occasion,
 ) {
-    let WorkloadDo::Publish {
-        permille, payload_bytes, deadline, withdraw_after, expires_at_suspension, ..
-    } = &workload.act;
+    let WorkloadDo::Publish { permille, payload_bytes, deadline, withdraw_after, .. } = &workload.act;
     let share = u32::try_from(permille.get().get()).unwrap_or(1_000);
     let len = round.choose(Aspect::Bytes, |random| {
         random.permille(share).then(|| payload_bytes.draw(&mut |bound| random.below(bound)).get())
@@ -132,13 +130,8 @@ fn write<S: Site>(
     let withdraw_after =
         withdraw_after.as_ref().map(|span| Duration::from_millis(round.within(Aspect::Withdrawn, span)));
 
-    let default_deadline = join_deadline(progress.scenario());
-    let message = Submission {
-        payload,
-        deadline: deadline.or(default_deadline),
-        withdraw_after,
-        expires_at_suspension: expires_at_suspension.unwrap_or(default_deadline.is_some()),
-    };
+    let message =
+        Submission { payload, deadline: deadline.or(join_deadline(progress.scenario())), withdraw_after };
     cluster.site_mut().chat(client, message);
 }
 

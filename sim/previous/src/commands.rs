@@ -20,8 +20,8 @@ use crate::{attestation, by_wire};
 pub(crate) async fn forward(request: Control, node: &old::Handle, world: &World) -> Option<()> {
     match request {
         Control::Stop => node.stop(),
-        Control::Submit { request, payload, reply, expiry } => {
-            let expiry = old::Expiry { within: expiry.within, at_suspension: expiry.at_suspension };
+        Control::Submit { request, payload, reply, within } => {
+            let expiry = old::Expiry { within, at_suspension: true };
             return answer(node.submit_with(by_wire(&request), payload, expiry).await?, reply).await;
         }
         Control::Expire(request) => node.expire(by_wire(&request)),

@@ -10,7 +10,7 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::RequestId;
-use zipnet_node::node::{Expiry, Handle, Receipt};
+use zipnet_node::node::{Handle, Receipt};
 use zipnet_properties::Seen;
 use zipnet_sim_engine::site::Submission;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -33,7 +33,7 @@ impl Machines {
         let handle = self.get(node).handle.clone()?;
         self.last_request += 1;
         let request = RequestId(self.last_request);
-        let expiry = Expiry { within: message.deadline, at_suspension: message.expires_at_suspension };
+        let within = message.deadline;
         let payload = if self.silent {
             self.held_back += 1;
             // The client wakes to refuse this payload, so tasks run in the same order as with the message.
@@ -47,7 +47,7 @@ impl Machines {
                 self.announce_expiry(node, request, wait);
             }
         } else if self.simulation.recorder().view() == View::Whole {
-            self.collector.look(node, now(), Seen::Submits { request, expiry });
+            self.collector.look(node, now(), Seen::Submits { request, within });
         } else if let Some(wait) = message.deadline {
             // The runs that are compared need the same timers, so their clients set none for deadlines.
             self.withdraw_after(node, handle.clone(), NO_MESSAGE, wait + Duration::from_millis(1));
@@ -55,7 +55,7 @@ impl Machines {
         if let Some(wait) = message.withdraw_after {
             self.withdraw_after(node, handle.clone(), request, wait);
         }
-        Some((request, async move { handle.submit_with(request, payload, expiry).await }.boxed()))
+        Some((request, async move { handle.submit_with(request, payload, within).await }.boxed()))
     }
 
     /// Enters a message that a client is given into the ledger.

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::variable as var;
-use zipnet_link::control::Expiry;
 use zipnet_link::event::Event;
 use zipnet_sim::network::Model;
 
@@ -60,12 +59,11 @@ fn a_receipt_has_the_size_of_the_messages_round() {
 }
 
 #[test]
-fn no_header_that_waited_during_a_suspension_takes_a_message_that_was_to_be_dropped() {
+fn no_header_that_waited_during_a_suspension_takes_a_message() {
     simulate(async |testbed| {
         let deployment = Deployment::new(&testbed, 1).started().await;
         let client = &deployment.client;
-        let expiry = Expiry { within: None, at_suspension: true };
-        let mut receipt = client.handle().submit_with(RequestId(1), vec![1], expiry).await.unwrap().unwrap();
+        let mut receipt = client.handle().submit(RequestId(1), vec![1]).await.unwrap().unwrap();
 
         client.host.suspend();
         sleep_s(4).await;

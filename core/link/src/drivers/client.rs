@@ -34,7 +34,7 @@ use crate::connection::admit::ConnectionId;
 use crate::connection::admit::evidence::process;
 use crate::connection::frame::Shortage;
 use crate::connection::transport::Connection as _;
-use crate::control::{Control, Controls, Exit, Expiry, Fate, Output, Replies, Settled};
+use crate::control::{Control, Controls, Exit, Fate, Output, Replies, Settled};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
@@ -119,7 +119,7 @@ pub async fn run<H: Host>(
     }
     if let Some(message) = part.message.clone() {
         // Its length was checked with the configuration, and the queue is empty.
-        driver.publish(host, RequestId(0), message.into_bytes(), Expiry::default()).unwrap_or_default();
+        driver.publish(host, RequestId(0), message.into_bytes(), None).unwrap_or_default();
     }
     Ok(endpoint.run(&mut driver, controls).await)
 }
@@ -168,13 +168,13 @@ impl<H: Host> ClientDriver<H> {
         host: &H,
         request: RequestId,
         payload: Vec<u8>,
-        expiry: Expiry,
+        within: Option<Duration>,
     ) -> Result<(), PublishError> {
         self.runner.machine.accepts(&payload)?;
-        let deadline = expiry.within.map(|within| host.now().after(within));
+        let deadline = within.map(|within| host.now().after(within));
         self.feed(host, client::Input::Publish { request, payload });
-        if expiry != Expiry::default() {
-            self.feed(host, client::Input::Limit { request, deadline, at_suspension: expiry.at_suspension });
+        if let Some(deadline) = deadline {
+            self.feed(host, client::Input::Limit { request, deadline });
         }
         Ok(())
     }
@@ -184,11 +184,11 @@ impl<H: Host> ClientDriver<H> {
         host: &H,
         request: RequestId,
         payload: Vec<u8>,
-        expiry: Expiry,
+        within: Option<Duration>,
         reply: Option<Replies>,
     ) {
         // A refusal is not logged, because it would identify an author.
-        let accepted = self.publish(host, request, payload, expiry);
+        let accepted = self.publish(host, request, payload, within);
         if let Some(Replies { accepted: answer, fate }) = reply {
             if accepted.is_ok() {
                 self.receipts.insert(request, fate);
@@ -376,10 +376,10 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
 
         match control {
             Control::Publish { request, payload, reply } => {
-                self.submit(&endpoint.host, request, payload, Expiry::default(), reply);
+                self.submit(&endpoint.host, request, payload, None, reply);
             }
-            Control::Submit { request, payload, expiry, reply } => {
-                self.submit(&endpoint.host, request, payload, expiry, Some(reply));
+            Control::Submit { request, payload, within, reply } => {
+                self.submit(&endpoint.host, request, payload, within, Some(reply));
             }
             Control::Expire(request) => self.feed(&endpoint.host, client::Input::Expire { request }),
             other => return Some(other),

@@ -24,8 +24,6 @@ pub(super) struct SendQueue {
     next_number: u64,
     /// The deadlines of the entries that have not expired.
     deadlines: BTreeSet<(Duration, u64)>,
-    /// The entries that a suspension makes overdue.
-    until_suspension: BTreeSet<u64>,
     /// The entries with lower numbers were published before the last suspension.
     awake_from: u64,
     /// The time that the client's clock has missed. See [`Self::elapsed_at`].
@@ -76,14 +74,13 @@ impl SendQueue {
             self.next_number.checked_add(1).expect("the send queue's counter overflowed 64 bits");
     }
 
-    /// Sets the limits of the newest message, unless `request` was refused or already has a deadline.
-    pub(super) fn limit(&mut self, request: RequestId, deadline: Option<Time>, at_suspension: bool) {
-        let deadline = deadline.map(|deadline| self.elapsed_at(deadline));
+    /// Sets the deadline of the newest message, unless `request` was refused or already has one.
+    pub(super) fn limit(&mut self, request: RequestId, deadline: Time) {
+        let deadline = self.elapsed_at(deadline);
         let Some((&number, entry)) = self.entries.iter_mut().next_back() else { return };
         if entry.request == request && entry.deadline.is_none() && !entry.expired {
-            entry.deadline = deadline;
-            self.deadlines.extend(deadline.map(|deadline| (deadline, number)));
-            self.until_suspension.extend(at_suspension.then_some(number));
+            entry.deadline = Some(deadline);
+            self.deadlines.insert((deadline, number));
         }
     }
 
@@ -108,9 +105,8 @@ impl SendQueue {
     /// A suspension takes precedence over a deadline that has passed during it.
     pub(super) fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
         let now = self.elapsed_at(now);
-        let mut suspended = self.until_suspension.range(..self.awake_from);
-        let (number, cause) = match suspended.find(|number| self.phase(**number) == Phase::Queued) {
-            Some(number) => (*number, Overdue::Suspension),
+        let (number, cause) = match self.oldest_queued().filter(|number| *number < self.awake_from) {
+            Some(number) => (number, Overdue::Suspension),
             None => (self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?.1, Overdue::Deadline),
         };
         Some((self.entries.get(&number)?.request, cause))
@@ -163,7 +159,7 @@ impl SendQueue {
         let oldest = self.oldest_queued();
         let number = oldest.unwrap_or(self.next_number);
         let deadline = self.entries.get(&number).and_then(|entry| entry.deadline).unwrap_or(Duration::MAX);
-        let was_suspended = self.until_suspension.contains(&number) & (number < self.awake_from);
+        let was_suspended = number < self.awake_from;
         if black_box(oldest.is_none() | (deadline <= now) | was_suspended) {
             return None;
         }
@@ -213,7 +209,7 @@ impl SendQueue {
             Phase::Sealing => current,
             Phase::Sealed => sealed_in(number),
         };
-        self.forget_limits(number);
+        self.forget_deadline(number);
         self.entries.entry(number).and_modify(|entry| entry.expired = true);
         out.report(Report::Published {
             request,
@@ -233,14 +229,13 @@ impl SendQueue {
     /// Removes a message and reports its outcome, unless its expiry was reported.
     pub(super) fn complete(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
         self.sealed.remove(&number);
-        self.forget_limits(number);
+        self.forget_deadline(number);
         if let Some(Entry { request, expired: false, .. }) = self.entries.remove(&number) {
             out.report(Report::Published { request, outcome, round });
         }
     }
 
-    fn forget_limits(&mut self, number: u64) {
-        self.until_suspension.remove(&number);
+    fn forget_deadline(&mut self, number: u64) {
         if let Some(deadline) = self.entries.get_mut(&number).and_then(|entry| entry.deadline.take()) {
             self.deadlines.remove(&(deadline, number));
         }
@@ -275,9 +270,8 @@ impl SendQueue {
         }
         let deadlines = self.entries.iter().filter_map(|(number, entry)| Some((entry.deadline?, *number)));
         assert!(
-            self.deadlines == deadlines.collect()
-                && self.until_suspension.iter().all(|number| self.entries.contains_key(number)),
-            "the send queue's limits disagree with its entries"
+            self.deadlines == deadlines.collect(),
+            "the send queue's deadlines disagree with its entries"
         );
         let open = self.entries.values().filter(|entry| !entry.expired).map(|entry| entry.request);
         assert!(

@@ -1051,15 +1051,17 @@ fn expired_message_is_reported_once_and_sealed_no_more() {
     assert_eq!(play.machine.backlog(), (0, 0), "that envelope is cover");
 }
 
-/// Publishes message 1 with these limits.
-fn publish_limited(play: &mut Play<Client<Strict>>, deadline: Option<Time>, at_suspension: bool) {
+/// Publishes message 1, with a deadline if one is given.
+fn publish_limited(play: &mut Play<Client<Strict>>, deadline: Option<Time>) {
     publish(play, 1, "limited");
-    assert!(play.feed(Input::Limit { request: RequestId(1), deadline, at_suspension }).is_empty());
+    if let Some(deadline) = deadline {
+        assert!(play.feed(Input::Limit { request: RequestId(1), deadline }).is_empty());
+    }
 }
 
 #[test]
 fn a_header_cannot_overtake_an_expiry() {
-    for (deadline, at_suspension, overdue) in [
+    for (deadline, was_suspended, overdue) in [
         (Some(Time(10)), false, None),
         (Some(Time(9)), false, Some(Overdue::Deadline)),
         (Some(Time(9)), true, Some(Overdue::Suspension)),
@@ -1067,10 +1069,12 @@ fn a_header_cannot_overtake_an_expiry() {
     ] {
         let mut play = plain();
         let tick_at = play.machine.deadline().at;
-        publish_limited(&mut play, deadline, at_suspension);
+        publish_limited(&mut play, deadline);
         assert_eq!((play.machine.deadline().at, play.machine.next_expiry()), (tick_at, deadline));
         play.now = Time(9);
-        assert!(play.feed(Input::Resumed).is_empty());
+        if was_suspended {
+            assert!(play.feed(Input::Resumed).is_empty());
+        }
         assert_eq!(envelopes_for(&mut play, &Plan::round(1)), 1);
         assert_eq!(play.machine.backlog(), if overdue.is_some() { (1, 0) } else { (0, 1) });
         assert_eq!(play.machine.overdue(play.now), Some(RequestId(1)).zip(overdue));
@@ -1082,7 +1086,7 @@ fn a_header_cannot_overtake_an_expiry() {
 #[test]
 fn a_suspension_ends_a_sealed_message_only_if_it_stays_unread() {
     let mut play = plain();
-    publish_limited(&mut play, None, true);
+    publish_limited(&mut play, None);
     let (live, _) = join(&mut play, &Plan::round(1));
     play.feed(Input::Resumed);
     assert_eq!((play.machine.overdue(play.now), play.machine.rounds_in_a_row(play.now)), (None, 0));
@@ -1098,7 +1102,7 @@ fn a_disclaimed_round_is_free_only_with_a_deadline_and_proof() {
         [(Some(Time(1)), false, 1), (None, false, 0), (Some(Time(1)), true, 0)]
     {
         let mut play = linked(Strict, |_, config| config.gates_servers = is_attested);
-        publish_limited(&mut play, deadline, false);
+        publish_limited(&mut play, deadline);
         for round in 1..=3 {
             let (live, _) = join(&mut play, &Plan::round(round));
             for server in play.machine.unjudged() {
@@ -1121,7 +1125,7 @@ fn a_countersigned_disclaimer_costs_no_attempt() {
             server.bundle = server.make_bundle(1, true);
         }
         play.feed(Input::RequireCountersignatures);
-        publish_limited(&mut play, deadline, false);
+        publish_limited(&mut play, deadline);
         for round in 1..=3 {
             let (live, _) = join(&mut play, &Plan::round(round));
             for server in play.machine.unjudged() {

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_node::node::{Expiry, Handle};
+use zipnet_node::node::Handle;
 use zipnet_transport::clock;
 
 use super::wrong;
@@ -84,8 +84,8 @@ async fn publish(
         return wrong("invalid query: expected within_ms= and a number of milliseconds");
     };
     let request = requests.last.fetch_add(1, Ordering::Relaxed) + 1;
-    let expiry = Expiry { within: within.map(Duration::from_millis), ..Expiry::default() };
-    let mut receipt = match requests.handle.submit_with(RequestId(request), payload.to_vec(), expiry).await {
+    let within = within.map(Duration::from_millis);
+    let mut receipt = match requests.handle.submit_with(RequestId(request), payload.to_vec(), within).await {
         Some(Ok(receipt)) => receipt,
         Some(Err(reason)) => return wrong(&reason.to_string()),
         None if requests.handle.view().await.is_some() => return wrong("only a client can publish"),

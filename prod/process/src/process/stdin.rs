@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::Fact;
-use zipnet_node::node::{Expiry, Fate, Handle, Receipt};
+use zipnet_node::node::{Fate, Handle, Receipt};
 use zipnet_transport::presence::linger;
 
 use crate::journal::Journal;
@@ -115,7 +115,7 @@ async fn submit(
 ) -> Option<Result<Receipt, zipnet_core::client::PublishError>> {
     use zipnet_core::client::PublishError;
     loop {
-        match handle.submit_with(request, line.clone(), Expiry { within, ..Expiry::default() }).await? {
+        match handle.submit_with(request, line.clone(), within).await? {
             Err(PublishError::QueueFull { .. }) => tokio::time::sleep(Duration::from_millis(200)).await,
             answer => return Some(answer),
         }

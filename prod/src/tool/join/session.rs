@@ -50,7 +50,7 @@ pub(in crate::tool) async fn run(
 
     let config = config.for_member(&board.lock().conversation);
     let warned = board.clone();
-    let config = config.drop_at_suspension(true).on_warning(move |warning| report(&warned, warning));
+    let config = config.on_warning(move |warning| report(&warned, warning));
     let (publisher, reader) = Publisher::connect_with_reader(config).await?;
     let (actions, requested) = mpsc::channel(1);
     // Reading ends with the publisher.

@@ -30,9 +30,9 @@ pub(super) struct Writer {
     is_delayed: bool,
     /// Messages that it has accepted and never sealed.
     waiting: BTreeSet<RequestId>,
-    /// For each message without an outcome: from when it is overdue, and whether a suspension makes it so. The
-    /// property `receipts` compares expiries with what the publisher has asked for.
-    limits: LiteMap<RequestId, (Time, bool)>,
+    /// From when each message without an outcome is overdue, if ever. The property `receipts` compares expiries with
+    /// what the publisher has asked for.
+    overdue_at: LiteMap<RequestId, Time>,
     first: Option<First>,
     /// The header of its last envelope, if that is a repeat.
     repeat: Option<Digest>,
@@ -102,26 +102,24 @@ impl Writer {
         match input {
             ClientInput::ParticipantFloor(floor) => self.participant_floor = *floor,
             ClientInput::Common(machine::Input::Done(Done::CoinTossed(coin))) => self.is_delayed = !coin,
-            ClientInput::Publish { request, .. } if effects.is_empty() => _ = self.waiting.insert(*request),
-            ClientInput::Limit { request, deadline, at_suspension } => {
-                self.limits.insert(*request, (deadline.unwrap_or(Time::NEVER), *at_suspension));
+            ClientInput::Publish { request, .. } if effects.is_empty() => {
+                self.waiting.insert(*request);
+                self.overdue_at.insert(*request, Time::NEVER);
             }
+            ClientInput::Limit { request, deadline } => _ = self.overdue_at.insert(*request, *deadline),
             ClientInput::UncountedTime(time) => {
-                for (_, (overdue_at, _)) in &mut self.limits {
+                for (_, overdue_at) in &mut self.overdue_at {
                     *overdue_at = crate::time::earlier_by(*overdue_at, *time);
                 }
             }
-            ClientInput::Resumed => {
-                let ended = self.limits.iter_mut().filter(|(_, (_, at_suspension))| *at_suspension);
-                ended.for_each(|(_, (overdue_at, _))| *overdue_at = now);
-            }
+            ClientInput::Resumed => self.overdue_at.iter_mut().for_each(|(_, overdue_at)| *overdue_at = now),
             _ => {}
         }
         for effect in effects.iter() {
             match effect {
                 Effect::Report(Report::Published { request, .. }) => {
                     self.waiting.remove(request);
-                    self.limits.remove(request);
+                    self.overdue_at.remove(request);
                 }
                 Effect::Work(Job::SealCoded { header, cover: true, .. })
                     if header.repeat.is_none()
@@ -145,8 +143,8 @@ impl Writer {
     /// Whether a message waits that is neither overdue nor behind an overdue one.
     fn has_message_to_send(&self, now: Time) -> bool {
         let Some(oldest) = self.waiting.first() else { return false };
-        let mut limits = self.limits.iter().take_while(|(request, _)| *request <= oldest);
-        limits.all(|(_, (overdue_at, _))| now < *overdue_at)
+        let mut limits = self.overdue_at.iter().take_while(|(request, _)| *request <= oldest);
+        limits.all(|(_, overdue_at)| now < *overdue_at)
     }
 
     fn entry(&mut self, header: Digest, entry: Entry) -> Result<(), String> {
@@ -311,7 +309,7 @@ mod tests {
         seals_cover(&mut judge, Header { min_participants: 0, ..first_header(4) }).expect("it is too small");
         violated(seals_cover(&mut judge, first_header(5)), "holds back a message");
         for (request, is_excused) in [(RequestId(3), false), (RequestId(2), true)] {
-            let limit = ClientInput::Limit { request, deadline: Some(Time::default()), at_suspension: false };
+            let limit = ClientInput::Limit { request, deadline: Time::default() };
             judge.step("client-1", limit, &Outbox::new()).expect("this message is overdue");
             assert_eq!(seals_cover(&mut judge, first_header(6)).is_ok(), is_excused);
         }

@@ -129,7 +129,6 @@ struct Letter {
     envelope: Option<Envelope>,
     is_in_series: bool,
     deadline: Option<Time>,
-    expires_at_suspension: bool,
     was_suspended: bool,
     /// Whether its expiry was reported. The envelope or series that holds it continues, but it gets no further envelope
     /// and no second outcome.
@@ -138,8 +137,7 @@ struct Letter {
 
 impl Letter {
     fn is_overdue(&self, now: Time) -> bool {
-        self.deadline.is_some_and(|deadline| deadline <= now)
-            || self.expires_at_suspension && self.was_suspended
+        self.deadline.is_some_and(|deadline| deadline <= now) || self.was_suspended
     }
 
     const fn is_waiting(&self) -> bool {
@@ -274,14 +272,13 @@ impl Client {
                     envelope: None,
                     is_in_series: false,
                     deadline: None,
-                    expires_at_suspension: false,
                     was_suspended: false,
                     is_expired: false,
                 });
             }
-            Input::Limit { request, deadline, at_suspension } => {
+            Input::Limit { request, deadline } => {
                 if let Some(letter) = self.letters.last_mut().filter(|letter| letter.request == *request) {
-                    (letter.deadline, letter.expires_at_suspension) = (*deadline, *at_suspension);
+                    letter.deadline = Some(*deadline);
                 }
             }
             Input::UncountedTime(time) => {

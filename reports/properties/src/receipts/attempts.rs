@@ -25,7 +25,7 @@ impl Attempts {
             Step::Client(config) => self.doubts_disclaimers = config.gates_servers,
             Step::Took { input: step::Input::Client(input), .. } => match input {
                 Input::RequireCountersignatures => self.doubts_disclaimers = false,
-                Input::Limit { request, deadline: Some(_), .. } if !self.doubts_disclaimers => {
+                Input::Limit { request, .. } if !self.doubts_disclaimers => {
                     self.exempt.insert(*request);
                 }
                 _ => {}

@@ -1,4 +1,5 @@
-//! Checks that a message expires when its publisher has asked for that, by the true time instead of the client's clocks.
+//! Checks that a message expires when its publisher has asked for that and at a suspension, by the true time instead
+//! of the client's clocks.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -9,7 +10,6 @@ use zipnet_core::machine::RequestId;
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
-use zipnet_link::control::Expiry;
 
 use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
@@ -39,7 +39,7 @@ pub(super) struct Expiries {
 
 #[derive(Debug, Default)]
 struct Message {
-    expiry: Expiry,
+    within: Option<Duration>,
     accepted: Option<Time>,
     withdrawn: Option<Time>,
     /// Whether the client must have noticed a suspension since then, and whether it may have.
@@ -54,7 +54,7 @@ struct Message {
 
 impl Message {
     fn deadline(&self) -> Option<Time> {
-        Some(self.accepted?.after(self.expiry.within?))
+        Some(self.accepted?.after(self.within?))
     }
 
     fn latest_deadline(&self) -> Option<Time> {
@@ -82,8 +82,8 @@ impl Expiries {
                 self.messages.retain(|(owner, _), _| *owner != node);
                 self.paused_at.remove(&node);
             }
-            Seen::Submits { request, expiry } => {
-                self.messages.insert((node, request), Message { expiry, ..Message::default() });
+            Seen::Submits { request, within } => {
+                self.messages.insert((node, request), Message { within, ..Message::default() });
             }
             Seen::Expires(request) => {
                 self.messages.entry((node, request)).and_modify(|message| message.withdrawn = Some(now));
@@ -147,7 +147,7 @@ impl Expiries {
             && !Self::has_drifted(node, message, cluster)
         {
             Some("its deadline")
-        } else if message.expiry.at_suspension && message.has_slept {
+        } else if message.has_slept {
             Some("a suspension")
         } else {
             message
@@ -162,8 +162,7 @@ impl Expiries {
         let is_due = message.deadline().is_some_and(|deadline| {
             deadline <= now.after(message.early_max) || Self::has_drifted(node, message, cluster)
         });
-        let is_suspended = message.expiry.at_suspension && message.may_have_slept;
-        if is_due || is_suspended || message.withdrawn.is_some() {
+        if is_due || message.may_have_slept || message.withdrawn.is_some() {
             return Ok(());
         }
         Err(format!("let message {} expire before any deadline, withdrawal or suspension", request.0))
@@ -217,14 +216,13 @@ mod tests {
     #[test]
     fn an_expired_message_is_not_sealed() {
         let (wakes, resumes) = (Seen::Wakes { slept: NOTICEABLE }, Seen::Paused { over: true });
-        for (at_suspension, event, wait, has_expired) in [
-            (true, resumes, NOTICEABLE, false),
-            (true, wakes, NOTICEABLE, true),
-            (false, wakes, NOTICEABLE, false),
-            (false, wakes, 2 * MINUTE, true),
-            (false, Seen::Expires(REQUEST), NOTICEABLE, true),
+        for (event, wait, has_expired) in [
+            (resumes, NOTICEABLE, false),
+            (wakes, NOTICEABLE, true),
+            (resumes, 2 * MINUTE, true),
+            (Seen::Expires(REQUEST), NOTICEABLE, true),
         ] {
-            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension });
+            let mut judge = accepted();
             judge.see("client-1", event).unwrap();
             judge.pass(wait);
             assert_eq!(seal(&mut judge).is_err(), has_expired, "{event:?}");
@@ -235,13 +233,8 @@ mod tests {
 
     #[test]
     fn clocks_that_stand_still_excuse_no_late_message() {
-        for (at_suspension, slept, has_expired) in [
-            (true, MINUTE / 12, false),
-            (true, MINUTE / 4, true),
-            (false, MINUTE / 4, false),
-            (false, 2 * MINUTE, true),
-        ] {
-            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension });
+        for (slept, has_expired) in [(MINUTE / 12, false), (MINUTE / 4, true)] {
+            let mut judge = accepted();
             judge.pass(slept);
             judge.see("client-1", Seen::ClocksStood { slept }).unwrap();
             assert_eq!(seal(&mut judge).is_err(), has_expired, "{slept:?}");
@@ -251,7 +244,7 @@ mod tests {
     #[test]
     fn the_outcome_is_due_at_the_deadline() {
         for (wait, holds) in [(MINUTE, true), (2 * MINUTE, false)] {
-            let mut judge = accepted(Expiry { within: Some(MINUTE), at_suspension: false });
+            let mut judge = accepted();
             judge.pass(wait);
             let dropped = Fact::Published { request: REQUEST, outcome: Outcome::Dropped, round: Round(0) };
             assert_eq!(judge.fact("client-1", dropped).is_ok(), holds);
@@ -263,7 +256,7 @@ mod tests {
     fn a_withdrawal_is_due_once_the_client_has_accepted_the_message() {
         for (wait, holds) in [(Duration::ZERO, true), (NOTICEABLE, false)] {
             let mut judge = Judge::new(Receipts::default());
-            judge.see("client-1", Seen::Submits { request: REQUEST, expiry: Expiry::default() }).unwrap();
+            judge.see("client-1", Seen::Submits { request: REQUEST, within: None }).unwrap();
             judge.see("client-1", Seen::Expires(REQUEST)).unwrap();
             judge.pass(MINUTE);
 
@@ -275,9 +268,9 @@ mod tests {
         }
     }
 
-    fn accepted(expiry: Expiry) -> Judge<Receipts> {
+    fn accepted() -> Judge<Receipts> {
         let mut judge = Judge::new(Receipts::default());
-        judge.see("client-1", Seen::Submits { request: REQUEST, expiry }).unwrap();
+        judge.see("client-1", Seen::Submits { request: REQUEST, within: Some(MINUTE) }).unwrap();
         let publish = client::Input::Publish { request: REQUEST, payload: Vec::new() };
         judge.step("client-1", publish, &Outbox::new()).unwrap();
         judge

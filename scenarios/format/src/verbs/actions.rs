@@ -390,7 +390,7 @@ verbs! {
             deadline: Option<Draw<Span>>,
             /// How long after this action the message is withdrawn, with the same outcomes as at a deadline.
             withdraw_after: Option<Draw<Span>>,
-            /// Whether a suspension drops the message if it is still queued, as in `zipnet join`.
+            /// Ignored, because a suspension drops every queued message. Stored scenarios have it.
             expires_at_suspension: Option<bool>,
         }
         /// Asks the leader to hand over to another voter, and does not wait for the election.

@@ -342,7 +342,7 @@ verbs! {
             deadline: Option<Spread<Span>>,
             /// The time after which each message is withdrawn.
             withdraw_after: Option<Spread<Span>>,
-            /// Whether a suspension drops the messages that are still queued, as in `zipnet join`.
+            /// Ignored, because a suspension drops every queued message. Stored scenarios have it.
             expires_at_suspension: Option<bool>,
         }
     }

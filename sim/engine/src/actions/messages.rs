@@ -18,14 +18,11 @@ pub(super) async fn publish<S: Site>(
     payload: &str,
     deadline: Option<&Draw<Span>>,
     withdraw_after: Option<&Draw<Span>>,
-    expires_at_suspension: Option<bool>,
 ) -> StepResult<Effect> {
-    let default_deadline = join_deadline(run.scenario());
     let message = Submission {
         payload: payload.as_bytes().to_vec(),
-        deadline: deadline.map(|span| span.get().duration()).or(default_deadline),
+        deadline: deadline.map(|span| span.get().duration()).or(join_deadline(run.scenario())),
         withdraw_after: withdraw_after.map(|span| span.get().duration()),
-        expires_at_suspension: expires_at_suspension.unwrap_or(default_deadline.is_some()),
     };
 
     for client in select::nodes(run, clients, Purpose::Act).await? {

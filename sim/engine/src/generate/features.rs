@@ -144,17 +144,17 @@ fn extend_topology(scenario: &mut Scenario, random: &mut Random) {
 }
 
 fn extend_clients(scenario: &mut Scenario, random: &mut Random) {
-    let [compact_records, deadlines, withdrawals, suspensions, ordered] =
+    // Without the unused draw, the seeds that files name would give other procedures.
+    let [compact_records, deadlines, withdrawals, _, ordered] =
         [500, 400, 300, 500, 400].map(|share| random.permille(share));
     scenario.network.compact_records |= compact_records;
     scenario.network.ordered |= ordered;
     let span = |millis| Span::from_millis(millis).expect("it is a valid duration");
     let wait = || Spread(Drawn::Range { min: span(1), max: span(DEADLINE_MAX_MS) });
     for workload in &mut scenario.workloads {
-        let WorkloadDo::Publish { deadline, withdraw_after, expires_at_suspension, .. } = &mut workload.act;
+        let WorkloadDo::Publish { deadline, withdraw_after, .. } = &mut workload.act;
         *deadline = deadline.take().or_else(|| deadlines.then(wait));
         *withdraw_after = withdraw_after.take().or_else(|| withdrawals.then(wait));
-        *expires_at_suspension = expires_at_suspension.or(suspensions.then_some(true));
     }
     if deadlines || withdrawals {
         scenario.end.allow(Leftover::ExpiredMessages);
@@ -294,7 +294,6 @@ mod tests {
             "ordered = true",
             "deadline = { min",
             "withdraw_after = ",
-            "expires_at_suspension = true",
             "suspend = ",
             "resuming = ",
             "archives = ",

@@ -82,19 +82,18 @@ fn sleep_for_eight_hours(is_virtual: bool) {
     let (host, (handle, mut controls)) =
         (Laptop { started: Instant::now(), slept: Arc::default(), is_virtual }, control());
     #[expect(clippy::async_yields_async, reason = "a receipt is awaited later")]
-    let submit = async |request, within, at_suspension| {
-        let expiry = Expiry { within: Some(within), at_suspension };
-        handle.submit_with(RequestId(request), vec![1], expiry).await.unwrap().unwrap()
+    let submit = async |request, within| {
+        handle.submit_with(RequestId(request), vec![1], within).await.unwrap().unwrap()
     };
     let publisher = async {
-        assert_eq!(settled(submit(1, Duration::from_millis(5), true).await).await, (Outcome::Dropped, false));
-        let (marked, short) = (submit(2, HOUR, true).await, submit(3, HOUR, false).await);
-        let long = submit(4, 9 * HOUR, false).await;
+        assert_eq!(settled(submit(1, Some(Duration::from_millis(5))).await).await, (Outcome::Dropped, false));
+        let waiting = [submit(2, Some(HOUR)).await, submit(3, Some(9 * HOUR)).await, submit(4, None).await];
         *lock(&host.slept) = 8 * HOUR;
-        let later = submit(5, HOUR, true).await;
-        assert_eq!(settled(marked).now_or_never(), Some((Outcome::Dropped, true)));
-        assert_eq!(settled(short).now_or_never(), Some((Outcome::Dropped, false)));
-        assert_eq!((long.now_or_never(), later.now_or_never()), (None, None));
+        let later = submit(5, Some(HOUR)).await;
+        for receipt in waiting {
+            assert_eq!(settled(receipt).now_or_never(), Some((Outcome::Dropped, true)));
+        }
+        assert_eq!(later.now_or_never(), None);
         handle.stop();
     };
     let client = run(&host, &config, part, &mut controls, Box::new(|_| {}));
