@@ -536,13 +536,15 @@ impl<C: Checks> Client<C> {
     /// Checks whether [`Input::Publish`] would accept this message.
     ///
     /// # Errors
-    /// If the client is stopping, the message is too long, or the queue is full.
+    /// If the client is stopping, the message does not fit, or the queue is full.
     pub fn accepts(&self, payload: &[u8]) -> Result<(), PublishError> {
         let payload_bytes = self.config.params.payload_bytes();
         if self.stopped {
             Err(PublishError::Stopping)
         } else if payload.len() > payload_bytes {
             Err(PublishError::TooLong { bytes: payload.len(), payload_bytes })
+        } else if self.config.params.code().is_none() && payload.ends_with(&[0]) {
+            Err(PublishError::EndsInZero)
         } else if self.backlog().0 >= self.config.queue_max {
             Err(PublishError::QueueFull { queue_max: self.config.queue_max })
         } else {
@@ -939,6 +941,8 @@ pub enum PublishError {
         /// The maximum length in bytes.
         payload_bytes: usize,
     },
+    /// It ends in a zero byte, which readers could not tell from the padding of its slot.
+    EndsInZero,
     /// The send queue is full.
     QueueFull {
         /// The queue's capacity, [`Config::queue_max`].
@@ -953,7 +957,7 @@ impl PublishError {
     #[must_use]
     pub const fn reason(&self) -> Refused {
         match self {
-            Self::TooLong { .. } => Refused::WrongLength,
+            Self::TooLong { .. } | Self::EndsInZero => Refused::WrongLength,
             Self::QueueFull { .. } => Refused::TooMany,
             Self::Stopping => Refused::Stopping,
         }
@@ -966,6 +970,9 @@ impl fmt::Display for PublishError {
             Self::TooLong { bytes, payload_bytes } => {
                 write!(f, "accept message: {bytes} bytes exceed the limit of {payload_bytes}")
             }
+            Self::EndsInZero => f.write_str(
+                "accept message: it ends in a zero byte, which the slot layout would lose; append a byte that is not zero",
+            ),
             Self::QueueFull { queue_max } => {
                 write!(f, "accept message: the queue is full ({queue_max} messages)")
             }

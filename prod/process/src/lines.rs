@@ -16,14 +16,6 @@ pub fn too_long(params: &RoundParams) -> String {
     format!("a message has at most {most} bytes; the instance's descriptor or {variable} sets the limit")
 }
 
-/// A warning if readers will not get the exact bytes of this message.
-pub fn lost_zeros(params: &RoundParams, message: &[u8]) -> Option<&'static str> {
-    (params.layout() == Layout::Slots && message.ends_with(&[0])).then_some(
-        "warning: the message ends in zero bytes, which readers cannot tell from the padding of its slot; only \
-         the coded layout preserves them",
-    )
-}
-
 /// Reads standard input on its own thread. A blocking read cannot be cancelled, so that thread ends with the process.
 pub fn of_stdin(payload_bytes: usize) -> mpsc::Receiver<std::io::Result<Line>> {
     let (sender, lines) = mpsc::channel(1);
@@ -79,16 +71,11 @@ mod tests {
     }
 
     #[test]
-    fn limits_and_trailing_zeros_are_explained_by_layout() {
+    fn limits_are_explained_by_layout() {
         let (slots, coded) = (RoundParams::DEFAULT, RoundParams::coded(Code::DEFAULT));
         assert!(too_long(&slots).contains("240 bytes; the instance's descriptor or ZIPNET_SLOT_BYTES"));
         assert!(
             too_long(&coded).contains("1024 bytes; the instance's descriptor or ZIPNET_MAX_MESSAGE_BYTES")
-        );
-        assert!(lost_zeros(&slots, b"a\0").is_some());
-        assert_eq!(
-            [lost_zeros(&slots, b"\0a"), lost_zeros(&slots, b""), lost_zeros(&coded, b"a\0")],
-            [None; 3]
         );
     }
 

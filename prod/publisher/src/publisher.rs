@@ -157,8 +157,8 @@ impl Publisher {
         false
     }
 
-    /// Queues a message for one of the next rounds. A slot pads it with zeros, so trailing zeros are lost. A coded
-    /// instance delivers its exact bytes, and reports the outcome once the round and its repeats are over.
+    /// Queues a message for one of the next rounds. A coded instance reports the outcome once the round and its
+    /// repeats are over.
     ///
     /// A message that is queued while the machine is suspended is [dropped](Settled::by_suspension).
     ///
@@ -197,6 +197,7 @@ impl Publisher {
             Some(Err(PublishError::TooLong { bytes, payload_bytes })) => {
                 Err(SendError::TooLong { bytes, payload_bytes })
             }
+            Some(Err(PublishError::EndsInZero)) => Err(SendError::EndsInZero),
             Some(Err(PublishError::QueueFull { queue_max })) => Err(SendError::QueueFull { queue_max }),
             Some(Err(PublishError::Stopping)) | None => Err(SendError::Closed),
         }
@@ -358,6 +359,11 @@ pub enum SendError {
         /// The maximum length.
         payload_bytes: usize,
     },
+    /// It ends in a zero byte, and the instance has the slot layout, which pads messages with zeros.
+    #[error(
+        "send a message: it ends in a zero byte, which the slot layout would lose; append a byte that is not zero"
+    )]
+    EndsInZero,
     /// The queue is full. One message leaves it in each round of the cadence, or fewer with a send delay.
     #[error("send a message: the queue is full ({queue_max} messages)")]
     QueueFull {

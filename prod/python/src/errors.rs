@@ -14,6 +14,11 @@ import_exception!(zipnet._errors, RefusedError);
 import_exception!(zipnet._errors, StartupError);
 import_exception!(zipnet._errors, StoppedError);
 
+/// Those whose names the library has too.
+mod exceptions {
+    pyo3::import_exception!(zipnet._errors, SendError);
+}
+
 pub(crate) fn config(reason: impl Display) -> PyErr {
     ConfigError::new_err(reason.to_string())
 }
@@ -40,6 +45,7 @@ pub(crate) fn send(error: SendError) -> PyErr {
         SendError::TooLong { bytes, payload_bytes } => {
             MessageTooLongError::new_err((text, bytes, payload_bytes))
         }
+        SendError::EndsInZero => exceptions::SendError::new_err(text),
         SendError::QueueFull { queue_max } => QueueFullError::new_err((text, queue_max)),
         SendError::Closed => ClosedError::new_err(text),
     }

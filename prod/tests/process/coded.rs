@@ -148,7 +148,6 @@ impl Run {
         let ended = self.instance.clients[client].tool(&["publish", "--file", &file, "--format", "json"]);
         let published = ended.assert_code(0).json();
         assert_eq!(json!([published["outcome"], published["participants"]]), json!(["landed", 3]));
-        assert!(!ended.stderr.contains("zero bytes"), "{}", ended.stderr);
         published
     }
 

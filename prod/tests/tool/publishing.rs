@@ -130,7 +130,10 @@ fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_
     refused.assert_code(1).assert_stderr("error: a message has at most 240 bytes; ");
     let file = instance.folder().join("message").display().to_string();
     std::fs::write(&file, b"binary\0").unwrap();
-    client.tool(&["publish", "--file", &file, "--within", "1ms"]).assert_stderr("ends in zero bytes");
+    client
+        .tool(&["publish", "--file", &file, "--within", "1ms"])
+        .assert_code(1)
+        .assert_stderr("ends in a zero byte");
     instance.servers[0].tool(&["publish", "hello"]).assert_code(1).assert_stderr("is not a client");
 }
 

@@ -126,6 +126,10 @@ fn write<S: Site>(
     let len_max = cluster.site().payload_bytes(client);
     let mut payload = vec![0; usize::try_from(len).unwrap_or(len_max).min(len_max)];
     round.fill(&mut payload);
+    // The slot layout refuses a message that ends in zero.
+    if let Some(last) = payload.last_mut() {
+        *last = (*last).max(1);
+    }
     let deadline = deadline.as_ref().map(|span| Duration::from_millis(round.within(Aspect::For, span)));
     let withdraw_after =
         withdraw_after.as_ref().map(|span| Duration::from_millis(round.within(Aspect::Withdrawn, span)));

@@ -598,6 +598,8 @@ fn publisher_hears_why_a_message_is_not_taken() {
         Err(PublishError::TooLong { bytes: 33, payload_bytes: 32 })
     );
     assert_eq!(refusals(&publish(&mut play, 0, &long)), [Refused::WrongLength]);
+    assert_eq!(play.machine.accepts(b"x\0"), Err(PublishError::EndsInZero));
+    assert_eq!([play.machine.accepts(b"\0x"), play.machine.accepts(b"")], [Ok(()), Ok(())]);
     for request in 0..4 {
         assert_eq!(refusals(&publish(&mut play, request, "x")), []);
     }

@@ -73,7 +73,6 @@ pub(super) async fn publish_lines(
                 }
                 Some(Ok(Some(line))) => {
                     number += 1;
-                    lines::lost_zeros(&params, &line).into_iter().for_each(terminal::to_stderr);
                     // A full queue drains by one message per round.
                     let request = RequestId(LINES_FROM + number);
                     match submit(&handle, request, line, within).await {

@@ -66,7 +66,7 @@ class Message:
     slot: int
     """Its slot, or its index among the messages of a coded round."""
     data: bytes
-    """In a coded instance, exactly what was sent. With slots, that without trailing zeros."""
+    """Exactly what was sent."""
     padded: bytes = field(repr=False)
     """The slot's whole payload, for formats that may end in zeros. Equals `data` if coded."""
 

@@ -148,7 +148,6 @@ async fn publish(
     message: Vec<u8>,
     matches: &ArgMatches,
 ) -> Result<bool, CliError> {
-    lines::lost_zeros(params, &message).into_iter().for_each(terminal::to_stderr);
     // The client may have been absent since the previous line of the input.
     let status: Status = page(folder, "/status").await?;
     let warn = |status: &Status| {

@@ -154,6 +154,7 @@ async fn send(
     let receipt =
         publisher.send_within(reviewed.text.as_str(), within).await.map_err(|error| match error {
             SendError::TooLong { .. } => Refusal::TooLong,
+            SendError::EndsInZero => Refusal::Empty,
             SendError::QueueFull { .. } => Refusal::TooMany,
             SendError::Closed => Refusal::Stopping,
         })?;
