@@ -161,8 +161,10 @@ pub enum Check {
     KeysOverlap,
     /// A server signs with its old round key until the log has the new one.
     ServerKeysOverlap,
-    /// A client with a send delay writes only in rounds that it has drawn.
+    /// A message waits for the send delay that was drawn for it.
     MessagesDelayed,
+    /// A message goes only into the round that covers its moment.
+    MomentKept,
     /// A leader takes an approval, or another signed command, only from the server that signed it.
     ApprovalsDirect,
     /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

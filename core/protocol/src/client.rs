@@ -7,12 +7,14 @@
 //! - The roster meets the client's floor, contains every pin and, if required, passes attestation.
 //! - The client set contains the client's current or next round key.
 //! - The round is above every round that the client has sealed in this log.
+//! - A first round has come in time, and covers no time that an earlier one has covered.
 //!
 //! The envelope goes only to the aggregator that the header names, or to a relay of that aggregator, and is sealed only
 //! while that recipient is linked.
 //!
-//! Sending a message twice could identify its author. It is therefore sealed again only if the whole roster has signed
-//! proof that it stayed unread: a record without this client, or the disclaimers of an abandoned header.
+//! A message goes only into the round that covers its moment, and is never sealed twice. It is handed back as unread
+//! only if it was not sealed, or if the whole roster has signed proof of that: a record without this client, or the
+//! disclaimers of an abandoned header.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -34,7 +36,8 @@ use self::send_queue::{Phase, SendQueue};
 pub use self::series::SERIES_PATIENCE;
 use self::series::{Part, Participation};
 use self::standbys::Standbys;
-use self::timing::{Delay, Streak};
+use self::streak::Streak;
+pub use self::timeline::{Delay, Timeline, Window};
 use crate::checks::Checks;
 use crate::committee::FAREWELLS_KEPT;
 use crate::crypto::pad::PadParty;
@@ -64,7 +67,8 @@ mod send_queue;
 mod senders;
 mod series;
 mod standbys;
-mod timing;
+mod streak;
+mod timeline;
 
 /// A client's configuration.
 #[derive(Clone, Debug)]
@@ -82,7 +86,7 @@ pub struct Config {
     pub min_servers: Option<u32>,
     /// Whether servers need attestation. If so, [`Input::ServerJudged`] must admit every server of a roster.
     pub gates_servers: bool,
-    /// Messages go into the rounds whose number is a multiple of this (`ZIPNET_CADENCE`); the others get cover traffic.
+    /// Messages get moments only in the ticks whose number is a multiple of this (`ZIPNET_CADENCE`).
     /// Zero counts as one.
     pub cadence: u32,
     /// The shape of the vector; headers with another one are refused.
@@ -121,16 +125,15 @@ pub enum Input {
         /// The message, of at most [`RoundParams::payload_bytes`]. A slot pads it with zeros.
         payload: Vec<u8>,
     },
-    /// Gives the message that was just published a deadline. Once it is [overdue](Client::overdue), it is sealed in no
-    /// further first round.
+    /// Gives the message that was just published a deadline, from which it is [overdue](Client::overdue).
     Limit {
         /// The id under which the message was published.
         request: RequestId,
-        /// When it becomes overdue. A deadline also affects how [attempts](ATTEMPTS_MAX) are counted.
+        /// When it becomes overdue.
         deadline: Time,
     },
-    /// The machine was suspended since the last input. Every message is then overdue, as soon as it is in no envelope
-    /// that could be read, because it would appear just as its author returns.
+    /// The machine was suspended since the last input. Every queued message is then overdue, because the client
+    /// cannot be sure how much time has passed.
     Resumed,
     /// A message is withdrawn or [overdue](Client::overdue). It is reported at once, and never sealed again: as
     /// `Outcome::Dropped` if it is in no envelope, otherwise as `Outcome::Unknown`. Round 0 stands for no round.
@@ -141,9 +144,13 @@ pub enum Input {
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
-    /// The mean number of rounds that a message waits (`ZIPNET_SEND_DELAY`). In each round in which the client may
-    /// write, it does so with a probability of one in this number plus one.
-    SendDelay(u32),
+    /// Delays each later message by a random number of ticks.
+    SendDelay {
+        /// The mean of that number (`ZIPNET_SEND_DELAY`).
+        rounds: u32,
+        /// Secret random bytes.
+        seed: [u8; 32],
+    },
     /// Accepts headers, disclaimers and records only with the [countersignatures](crate::signatures::countersign) of
     /// their whole roster (`ZIPNET_REQUIRE_COUNTERSIGNATURES`). Implies [`Config::gates_servers`]. Must precede the
     /// first link.
@@ -157,7 +164,8 @@ pub enum Input {
         /// Whether the evidence is acceptable. A later result replaces an earlier one.
         admitted: bool,
     },
-    /// This much time has passed without the client's clock counting it. Only the deadlines of messages come closer.
+    /// This much time has passed without the client's clock counting it. Only the moments and deadlines of messages come
+    /// closer.
     UncountedTime(Duration),
 }
 
@@ -177,7 +185,7 @@ impl fmt::Debug for Input {
             Self::UncountedTime(time) => write!(f, "UncountedTime({time:?})"),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
-            Self::SendDelay(rounds) => write!(f, "SendDelay({rounds})"),
+            Self::SendDelay { rounds, .. } => write!(f, "SendDelay({rounds})"),
             Self::RequireCountersignatures => f.write_str("RequireCountersignatures"),
             Self::Relays(relays) => write!(f, "Relays({relays:?})"),
             Self::ServerJudged { server, admitted } => {
@@ -186,12 +194,6 @@ impl fmt::Debug for Input {
         }
     }
 }
-
-/// How many times in all a message that provably stays unread is sealed before it is reported as dropped.
-///
-/// For a message with a deadline, a first round that its whole roster has disclaimed is not counted. With attested
-/// servers, that takes countersignatures.
-pub const ATTEMPTS_MAX: u32 = 3;
 
 /// After this many further rounds without a confirmed record, a message's outcome is `Outcome::Unknown`. It exceeds the
 /// number of records that servers keep.
@@ -218,7 +220,6 @@ const RECORD_PATIENCE: u32 = 3;
 const RECORD_PAUSE_DOUBLED: u32 = 3;
 
 const _: () = assert!(FAREWELLS_MAX >= FAREWELLS_KEPT, "there is room for all that the committee keeps");
-const _: () = assert!(ATTEMPTS_MAX > 1, "a message that nobody has read gets another round");
 
 /// The sans-IO state machine of a client.
 pub struct Client<C> {
@@ -356,6 +357,7 @@ impl<C: Checks> Client<C> {
             config.key_age_max
         );
         let blank = Payload::blank(&config.params);
+        let queue = SendQueue::new(config.cadence);
         Self {
             config,
             checks,
@@ -376,7 +378,7 @@ impl<C: Checks> Client<C> {
             held_until: Default::default(),
             attestations: Attestations::default(),
             requirement: None,
-            queue: SendQueue::default(),
+            queue,
             delay: Delay::default(),
             streak: None,
             inclusions: Inclusions::default(),
@@ -447,7 +449,7 @@ impl<C: Checks> Client<C> {
             }
             // These two have no effects, so that the driver can put them before any input.
             Input::UncountedTime(time) => {
-                self.queue.advance_deadlines(time);
+                self.queue.add_uncounted(time);
                 return self.check();
             }
             Input::Resumed => {
@@ -457,9 +459,9 @@ impl<C: Checks> Client<C> {
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
-            Input::SendDelay(rounds) => {
-                self.delay.rounds = rounds;
-                self.delay.toss(out);
+            Input::SendDelay { rounds, mut seed } => {
+                self.delay = Delay::new(rounds, seed);
+                seed.zeroize();
             }
             Input::Relays(relays) => self.relays.listed = relays,
             Input::RequireCountersignatures => self.require_countersignatures(),
@@ -521,13 +523,14 @@ impl<C: Checks> Client<C> {
         self.key_deadline(deadline.or(self.series.leaves_at(), "a repeat"))
     }
 
-    /// The earliest deadline of a message. It is not part of [`Client::deadline`], because a tick can cause traffic.
+    /// When the next message becomes overdue by time alone. It is not part of [`Client::deadline`], because a tick can
+    /// cause traffic.
     #[must_use]
     pub fn next_expiry(&self) -> Option<Time> {
         self.queue.next_expiry().filter(|_| !self.stopped)
     }
 
-    /// A message for which the driver has to give [`Input::Expire`]. Until it does, the messages behind that one wait.
+    /// A message for which the driver has to give [`Input::Expire`].
     #[must_use]
     pub fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
         self.queue.overdue(now).filter(|_| !self.stopped)
@@ -714,7 +717,6 @@ impl<C: Checks> Client<C> {
         match done {
             Done::BundleMade(bundle) => self.bundle_made(bundle),
             Done::KeyPrepared(bundle) => self.key_prepared(bundle),
-            Done::CoinTossed(coin) => self.delay.coin = coin,
             Done::Sealed { envelope, slot } => self.envelope_sealed(*envelope, slot, None, out),
             Done::SealedCoded { envelope, entry } => self.envelope_sealed(*envelope, 0, Some(entry), out),
             Done::Withheld { header, .. } => {
@@ -766,7 +768,7 @@ impl<C: Checks> Client<C> {
         self.lose(|round, awaited| round < waited && awaited.disclaimed_until.is_none(), out);
     }
 
-    /// Leaves the current round, and requeues a message whose envelope was not made.
+    /// Leaves the current round, and gives up a message whose envelope was not made.
     fn withdraw(&mut self) {
         self.current = None;
         self.queue.cancel_sealing();

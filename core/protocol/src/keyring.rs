@@ -391,7 +391,6 @@ impl<C: Checks> Keyring<C> {
                 delegation.signature = self.identity.sign(&delegation.signed_digest());
                 Done::Delegated(delegation)
             }
-            Job::TossCoin { sides } => self.toss_coin(sides),
             Job::Seal { ref header, epoch, ref payload, cover } => self.seal(header, epoch, payload, cover),
             Job::SealCoded { ref header, epoch, ref payload, lot, cover } => {
                 self.seal_coded(header, epoch, payload, lot, cover)

@@ -445,11 +445,6 @@ pub enum Job {
         /// Whether to write nothing: for cover traffic, or for a message whose lot is outside the header's range.
         cover: bool,
     },
-    /// Client: tosses the secret coin that decides whether its next round may hold a message.
-    TossCoin {
-        /// The result is `true` with a probability of one in this number.
-        sides: u32,
-    },
 }
 
 impl Job {
@@ -519,8 +514,6 @@ pub enum Done {
         /// The lot and the length, for cover traffic as well.
         entry: Entry,
     },
-    /// The result of [`Job::TossCoin`].
-    CoinTossed(bool),
     /// The keyring refused the job, because it does not hold the round key that the header lists for this node, or
     /// because its promise forbids the job. Retrying does not help.
     Withheld {

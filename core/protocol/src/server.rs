@@ -15,6 +15,7 @@ use core::time::Duration;
 
 use self::agreements::Agreements;
 use self::allow_list::AllowList;
+pub use self::clock::Clock;
 use self::countersigning::Countersigning;
 use self::divergence::Divergence;
 use self::failover::Failover;
@@ -46,6 +47,7 @@ use crate::wire::registry::ClientRegistry;
 
 mod agreements;
 mod allow_list;
+mod clock;
 mod countersigning;
 mod divergence;
 mod failover;
@@ -270,8 +272,7 @@ pub struct Server<C> {
     led_at: Time,
     /// When the open round last advanced to another step.
     advanced_at: Time,
-    /// When this server last saw a round opened that was not a repeat.
-    last_opened: Option<Time>,
+    clock: Clock,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
     late: LateServers,
@@ -352,6 +353,7 @@ impl<C: Checks> Server<C> {
             config.stop_budget
         );
         let committee = Committee::new(config.committee.clone(), checks.clone());
+        let clock = Clock::new(config.round_period);
         Self {
             config,
             checks,
@@ -377,7 +379,7 @@ impl<C: Checks> Server<C> {
             opened_at: Time::default(),
             led_at: Time::default(),
             advanced_at: Time::default(),
-            last_opened: None,
+            clock,
             newcomer: false,
             late: LateServers::default(),
             abandoned: None,
@@ -539,6 +541,8 @@ impl<C: Checks> Server<C> {
         self.promises.restore(committee.open().filter(|_| !kept).zip(key_epoch), &self.config.me);
         self.pending = None;
         self.newcomer = false;
+        // The snapshot may have openings that the clock has not seen.
+        self.clock = Clock::new(self.config.round_period);
         self.held = HeldRegistrations::default();
         self.late = LateServers::default();
         self.abandoned = None;
@@ -787,7 +791,6 @@ impl<C: Checks> Server<C> {
             Done::AggregateSigned(_)
             | Done::BatchSigned(_)
             | Done::Delegated(_)
-            | Done::CoinTossed(_)
             | Done::Sealed { .. }
             | Done::SealedCoded { .. } => {
                 unreachable!("a server received the result of a client's or aggregator's job")

@@ -20,6 +20,7 @@ pub mod message;
 pub mod registry;
 pub mod relay;
 pub mod series;
+pub mod ticks;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -426,6 +426,17 @@ impl World {
         texts
     }
 
+    /// Expires the clients' overdue messages, as their driver does after each event.
+    fn expire(&mut self) {
+        for place in 0..NODES {
+            while let Machine::Client(client) = &self.nodes[place].machine
+                && let Some((request, _)) = client.overdue(self.now)
+            {
+                self.feed_client(place, client::Input::Expire { request });
+            }
+        }
+    }
+
     fn deadline(&self, place: usize) -> Time {
         match &self.nodes[place].machine {
             Machine::Server(machine) => machine.deadline().at,
@@ -461,6 +472,7 @@ impl World {
                     }
                 }
             }
+            self.expire();
         }
         true
     }

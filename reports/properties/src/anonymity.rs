@@ -3,11 +3,10 @@
 //! A violation reveals a way to isolate a client's message, such as a missing or reused pad, a second partial under one
 //! header, or a message that is sealed again although its first round can be read.
 //!
-//! The module `authors` compares the size of each anonymity set with the promise, and `guessers` tests the send delay.
+//! The module `authors` compares the size of each anonymity set with the promise.
 
 mod algebra;
 mod authors;
-mod guessers;
 mod senders;
 mod series;
 
@@ -27,7 +26,6 @@ use zipnet_facts::Fact;
 use self::algebra::{Sum, eliminate, is_sum_of};
 use self::authors::Promises;
 pub(crate) use self::authors::allowed_absences;
-use self::guessers::Guessers;
 use self::senders::{Sender, Senders};
 use self::series::Writer;
 use crate::observation::{Seen, Subject};
@@ -80,7 +78,6 @@ pub struct Anonymity {
     writers: LiteMap<usize, Writer>,
     senders: Senders,
     promises: Promises,
-    guessers: Guessers,
     /// How many finalized rounds had an anonymity set of each size. A round counts with the smallest set of any honest
     /// server in its roster.
     crowds: BTreeMap<u64, u64>,
@@ -229,18 +226,10 @@ impl Anonymity {
         }
     }
 
-    /// Shows the observers a round for which a server has made a partial.
+    /// Checks a round for which a server has made a partial.
     fn unmasked(&mut self, server: &PeerId, place: Place, mixed: &Mixed<'_>) -> Result<(), String> {
         let (trace, participants) =
             (&self.headers[&place], BTreeSet::from_iter(mixed.pads.iter().map(|it| it.0)));
-        if trace.partials.len() == 1 {
-            let folded = trace.honest(&self.liars).filter(|it| participants.contains(&it.client));
-            self.guessers.guess(
-                trace.round,
-                trace.first.is_some(),
-                folded.map(|it| (it.client, it.sender)),
-            )?;
-        }
         if self.liars.contains(server) { Ok(()) } else { self.judge_authors(server, trace, &participants) }
     }
 

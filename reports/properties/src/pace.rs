@@ -41,6 +41,11 @@ struct Server {
     led: (u64, Time),
     /// When the last first round was opened, unless there is a reason to open the next one early.
     opened_at: Option<Time>,
+    /// The earliest time at which the last tick of its own first rounds can have ended. A late opening shortens the
+    /// wait for the next one.
+    tick_ended: Option<Time>,
+    /// What that becomes if it has proposed the entry that is being applied.
+    next_tick_ended: Option<Time>,
     /// The last round whose header it has declined.
     declined: Round,
     /// The last round that lacked clients, and the last one during which the client registry changed. A round that is
@@ -84,18 +89,26 @@ impl Server {
                 let is_hopeless = before != Round::default()
                     && self.lacking == before
                     && (was_repeat || self.outdated == before);
+                let earliest = crate::time::earlier_by(now, self.period + grace::PROPOSAL_RESEND);
+                self.next_tick_ended = Some(earliest);
                 let last = self.opened_at.replace(now).filter(|_| self.declined.next() < *round)?;
                 let (since, due) = if self.abandoned == *index && !is_hopeless {
                     (if was_repeat { self.repeat_at } else { last }.max(self.led.1), self.deadline)
                 } else {
-                    (last, self.period.min(self.deadline))
+                    let (ended, due) = (self.tick_ended?, self.period.min(self.deadline));
+                    self.next_tick_ended = Some(earliest.max(ended.after(due)));
+                    (ended, due)
                 };
                 let waited = now.since(since);
                 self.early = (waited + SLACK < due).then(|| {
                     format!("opens {round} after {} ms instead of {}", waited.as_millis(), due.as_millis())
                 });
             }
-            Fact::EntryApplied { term, .. } => return self.early.take().filter(|_| *term == self.led.0),
+            Fact::EntryApplied { term, .. } => {
+                let is_own = *term == self.led.0;
+                self.tick_ended = self.next_tick_ended.take().or(self.tick_ended).filter(|_| is_own);
+                return self.early.take().filter(|_| is_own);
+            }
             _ => {}
         }
         None
@@ -195,10 +208,13 @@ mod tests {
     fn a_leader_keeps_the_period_in_its_own_term() {
         for (seconds, term, holds) in [(3, 2, true), (2, 2, false), (2, 1, true)] {
             let mut judge = leader();
-            judge.pass(Duration::from_secs(seconds));
-            judge.fact("server-1", opened(2, 1)).unwrap();
-            let applied = Fact::EntryApplied { index: 2, term, digest: Digest::default() };
-            assert_eq!(judge.fact("server-1", applied).is_ok(), holds, "{seconds} {term}");
+            let keeps_pace = (2..30).all(|round| {
+                judge.pass(Duration::from_secs(seconds));
+                judge.fact("server-1", opened(round, 1)).unwrap();
+                let applied = Fact::EntryApplied { index: round, term, digest: Digest::default() };
+                judge.fact("server-1", applied).is_ok()
+            });
+            assert_eq!(keeps_pace, holds, "{seconds} {term}");
         }
     }
 

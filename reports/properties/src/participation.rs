@@ -111,7 +111,11 @@ impl Checker for ParticipationChecker {
                 }
                 // These reasons are transient.
                 Fact::HeaderUntrusted {
-                    reason: Refused::NotInRegistry | Refused::NotAggregator | Refused::AlreadyPromised,
+                    reason:
+                        Refused::NotInRegistry
+                        | Refused::NotAggregator
+                        | Refused::AlreadyPromised
+                        | Refused::WrongTime,
                     ..
                 }
                 | Fact::HeaderDeclined {

@@ -1,13 +1,12 @@
 //! The `receipts` property: a client reports the outcome of each message correctly, once and promptly.
 //!
 //! A violation reveals a client that misleads its publisher, which would then lose a message or send it twice. It
-//! also reveals one that sends a message after its expiry, when the moment can identify the author.
+//! also reveals one that sends a message twice, after its expiry or away from its moment, which can identify the author.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::client::ATTEMPTS_MAX;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
@@ -20,8 +19,8 @@ use crate::cluster::Cluster;
 use crate::digests::{hash, messages};
 use crate::observation::{Seen, Subject};
 
-mod attempts;
 mod expiry;
+mod moments;
 mod publisher;
 
 /// How many headers and records are remembered. Clients report no outcomes for older rounds.
@@ -58,14 +57,14 @@ struct Client {
     outcomes: BTreeSet<RequestId>,
     /// The records that it has reported as confirmed, by round.
     confirmed: BTreeMap<Round, (LogId, Digest)>,
-    /// Under which first header each message was sealed last.
+    /// Under which first header each message was sealed.
     sealed: LiteMap<RequestId, Digest>,
     /// The repeats of that header that hold it.
     repeats: LiteMap<RequestId, Vec<Digest>>,
     /// A message whose outcome is due at this moment, and the violation if the moment passes without it.
     overdue: Option<(Time, RequestId, String)>,
     receipts: publisher::Owed,
-    attempts: attempts::Attempts,
+    moments: moments::Moments,
 }
 
 /// The `NEWEST` most recently added values, by digest.
@@ -130,7 +129,7 @@ impl ReceiptsChecker {
         }
     }
 
-    /// Checks a client that seals a message. Messages that need another attempt go first, so each earlier message must
+    /// Checks a client that seals a message. Each earlier message must
     /// have an outcome or have been sealed recently. The first header after a long absence causes both the envelope and
     /// that outcome, in either order.
     fn sealed(
@@ -167,15 +166,11 @@ impl ReceiptsChecker {
                 (round.0.saturating_add(TOLD_AFTER) <= now.0).then_some((*request, round, now))
             })
         });
-        client.sealed.insert(request, header);
-        let attempts = client.attempts.used(request, cluster.once_byzantine_servers()) + 1;
-        let roster =
-            sealed(&header).into_iter().flat_map(|sealed| &sealed.header.servers).map(|server| server.peer);
-        let disclaimed = self.disclaimed.get(&header);
-        let undisclaimed = roster.filter(|server| disclaimed.is_none_or(|servers| !servers.contains(server)));
-        client.attempts.sealed(request, header, undisclaimed.collect());
-        if attempts > ATTEMPTS_MAX && !subject.liar {
-            return Err(format!("{} seals message {} for the {attempts}th time", subject.name, request.0));
+        let is_again = client.sealed.insert(request, header).is_some();
+        let has_drifted = cluster.drifted_until(subject.node) > client.moments.sent_at(request);
+        let timing = client.moments.sealed(at, request).err().filter(|_| !has_drifted);
+        if let Some(how) = is_again.then(|| "again".to_owned()).or(timing).filter(|_| !subject.liar) {
+            return Err(format!("{} seals message {} {how}", subject.name, request.0));
         }
         if let Some((owed, round, now)) = owed.filter(|_| !subject.liar) {
             let violation = format!(
@@ -254,20 +249,6 @@ impl ReceiptsChecker {
                 outcome.name()
             ));
         }
-        // An expiry and a stop name no round.
-        let has_given_up = outcome == Outcome::Dropped && round != Round::default();
-        let attempts = client.attempts.used(request, cluster.once_byzantine_servers());
-        if has_given_up
-            && client.attempts.is_exempt(request)
-            && attempts < ATTEMPTS_MAX
-            && !cluster.has_had_byzantine_server()
-        {
-            return Err(format!(
-                "{name} dropped message {} before its deadline, after {attempts} attempts",
-                request.0
-            ));
-        }
-        client.attempts.forget(request);
         let repeats = client.repeats.remove(&request).unwrap_or_default();
         let first = client.sealed.remove(&request);
         let mut rounds = repeats.iter().chain(&first).filter_map(|header| self.headers.get(header));
@@ -332,10 +313,15 @@ impl Checker for ReceiptsChecker {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
-        self.expiries.see(now, subject, seen, cluster).map_err(|how| format!("{} {how}", subject.name))?;
+        let may_have_missed = |request| {
+            self.clients.get(&subject.node).is_some_and(|client| client.moments.may_have_missed(now, request))
+        };
+        self.expiries
+            .see(now, subject, seen, cluster, may_have_missed)
+            .map_err(|how| format!("{} {how}", subject.name))?;
         if let Seen::Step(step) = seen {
             if subject.role == Role::Client {
-                self.clients.entry(subject.node).or_default().attempts.step(step);
+                self.clients.entry(subject.node).or_default().moments.step(now, step);
             }
             return Ok(());
         }
@@ -368,9 +354,6 @@ impl Checker for ReceiptsChecker {
                 }
                 Some(Fact::Disclaimed { header, .. }) => {
                     self.disclaimed.get_or_make(*header, BTreeSet::new).insert(subject.peer);
-                    for (_, client) in self.clients.iter_mut() {
-                        client.attempts.disclaimed(header, &subject.peer);
-                    }
                 }
                 Some(Fact::Published { request, outcome, round }) if !subject.liar => {
                     return self.published(subject, (*request, *outcome, *round), cluster);
@@ -443,33 +426,14 @@ mod tests {
     }
 
     #[test]
-    fn disclaimed_rounds_are_free_with_a_deadline() {
-        let request = RequestId(1);
-        let seal = |judge: &mut Judge<Receipts>, round| {
-            judge.envelope("client-1", round, Some(&PAYLOAD))?;
-            judge.see("client-1", Seen::Sealed { request, header: header_digest(round, 1) })
-        };
-        let after_three = |deadline, servers: &[&str]| {
-            let mut judge = judge();
-            if let Some(deadline) = deadline {
-                judge.step("client-1", Input::Limit { request, deadline }, &Outbox::new()).expect("a limit");
-            }
-            (2..=3).try_for_each(|round| seal(&mut judge, round)).expect("three attempts");
-            for server in servers {
-                (1..=3).try_for_each(|round| judge.fact(server, disclaimed(round))).expect("disclaimers");
-            }
-            judge
-        };
-        let (deadline, roster) = (Some(Time::NEVER), ["server-1", "server-2"]);
-        seal(&mut after_three(deadline, &roster), 4).expect("no attempt is used");
-        assert!(seal(&mut after_three(None, &roster), 4).unwrap_err().contains("4th time"));
-        assert!(seal(&mut after_three(deadline, &roster[..1]), 4).unwrap_err().contains("4th time"));
-        assert!(
-            after_three(deadline, &roster)
-                .fact("client-1", told(Outcome::Dropped))
-                .unwrap_err()
-                .contains("after 0 attempts")
-        );
+    fn a_message_is_sealed_once_even_if_it_stayed_unread() {
+        let mut judge = judge();
+        ["server-1", "server-2"].iter().try_for_each(|server| judge.fact(server, disclaimed(1))).unwrap();
+
+        judge.envelope("client-1", 2, Some(&PAYLOAD)).unwrap();
+        let again =
+            judge.see("client-1", Seen::Sealed { request: RequestId(1), header: header_digest(2, 1) });
+        assert!(again.unwrap_err().contains("again"));
     }
 
     #[test]

@@ -218,7 +218,6 @@ const fn job_name(job: &Job) -> &'static str {
         Job::SignAggregate { .. } => "aggregate signature",
         Job::SignBatch { .. } => "batch signature",
         Job::Delegate { .. } => "delegation",
-        Job::TossCoin { .. } => "coin",
         Job::Seal { .. } | Job::SealCoded { .. } => "envelope",
     }
 }

@@ -110,7 +110,7 @@ pub async fn run<H: Host>(
         endpoint.run_effects(&mut driver);
     }
     if part.send_delay > 0 {
-        driver.runner.step(host, client::Input::SendDelay(part.send_delay));
+        driver.runner.step(host, client::Input::SendDelay { rounds: part.send_delay, seed: host.entropy() });
         endpoint.run_effects(&mut driver);
     }
     if part.requires_countersignatures {

@@ -5,8 +5,9 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use core::time::Duration;
 
-use super::{Client, Current, LOGS_MAX, Untrusted};
+use super::{Client, Current, LOGS_MAX, Untrusted, Window};
 use crate::aggregator::reason;
 use crate::checks::{Check, Checks};
 use crate::machine::{Effect, Handled, Job, Outbox, Report};
@@ -128,8 +129,19 @@ impl<C: Checks> Client<C> {
         }
         let recipient = self.recipient(header, from);
         self.validate_seal(header, &recipient)?;
-        self.seal(live.header, digest, place, recipient, out);
+        let window = self.window_of(header)?;
+        self.seal(live.header, digest, place, recipient, window, out);
         Ok(())
+    }
+
+    /// The moments that a header covers. A repeat covers none, and neither does a round that was sealed before.
+    fn window_of(&mut self, header: &Header) -> Result<Option<Window>, Refused> {
+        if header.repeat.is_some() || self.sealed.get(&header.log) >= Some(&header.round) {
+            return Ok(None);
+        }
+        let window = self.queue.admit(header.ticks(), self.now)?;
+        let is_kept = self.checks.enforce(Check::MomentKept);
+        Ok(window.map(|window| if is_kept { window } else { Duration::ZERO..=*window.end() }))
     }
 
     /// Checks a header's round, signatures, parameters and roster. Returns the clients that its servers refuse.
@@ -192,8 +204,16 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Records the round as sealed, and requests an envelope with the next message or with cover traffic.
-    fn seal(&mut self, header: Header, digest: Digest, place: u32, recipient: PeerId, out: &mut Outbox) {
+    /// Records the round as sealed, and requests an envelope with its window's message or with cover traffic.
+    fn seal(
+        &mut self,
+        header: Header,
+        digest: Digest,
+        place: u32,
+        recipient: PeerId,
+        window: Option<Window>,
+        out: &mut Outbox,
+    ) {
         let round = header.round;
         let sealed = self.sealed.entry(header.log).or_default();
         *sealed = round.max(*sealed);
@@ -211,29 +231,21 @@ impl<C: Checks> Client<C> {
             requirement.sealed_under(&header, digest);
         }
         let job = match header.repeat {
-            None => self.first_job(Arc::clone(&header), epoch),
+            None => self.first_job(Arc::clone(&header), epoch, window),
             Some(_) => self.repeat_job(Arc::clone(&header), epoch),
         };
         out.push(Effect::Work(job));
-        if header.repeat.is_none() {
-            self.delay.toss(out);
-        }
         self.current = Some(Current { header, digest, place, recipient, envelope: None, over: false });
     }
 
     /// Builds the sealing job for a round that is not a repeat.
-    fn first_job(&mut self, header: Arc<Header>, epoch: Epoch) -> Job {
-        let (round, cadence) = (header.round, u64::from(self.config.cadence.max(1)));
-        // The cadence depends only on the header. If it depended on the client's history, the aggregator could arrange
-        // that only one client is due.
-        let is_due = round.0.is_multiple_of(cadence);
+    fn first_job(&mut self, header: Arc<Header>, epoch: Epoch, window: Option<Window>) -> Job {
         let too_small = header.min_participants < self.participant_floor
             && self.checks.enforce(Check::ClientParticipantFloor);
         let is_held_back = !self.checks.enforce(Check::NoSelection)
             && self.queue.peek().is_some_and(|next| next.text_len() > usize::from(header.nonce[0]));
-        let is_delayed = self.delay.holds_back(&self.checks);
-        let skipped = too_small || !is_due || is_delayed || is_held_back || self.has_written_in(round);
-        let message = if skipped { None } else { self.queue.start_sealing(self.now) };
+        let may_write = !too_small && !is_held_back;
+        let message = window.and_then(|window| self.queue.start_sealing(&window, may_write, self.now));
         // Cover traffic takes the same path as a message, so the time from header to envelope does not distinguish
         // them.
         let cover = message.is_none();

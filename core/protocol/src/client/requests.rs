@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 use core::hint::black_box;
 
 use super::inclusion::Sealing;
-use super::send_queue::Attempt;
 use super::{Awaited, Client, DISCLAIM_PATIENCE, ROUNDS_KEPT};
 use crate::checks::{Check, Checks};
 use crate::layout::coded::Entry;
@@ -24,7 +23,10 @@ impl<C: Checks> Client<C> {
             .map_err(|error| error.reason())
             .and_then(|()| Payload::new(payload, &self.config.params).map_err(|_| Refused::WrongLength));
         match padded {
-            Ok(payload) => self.queue.push(request, payload),
+            Ok(payload) => {
+                let delay = if self.checks.enforce(Check::MessagesDelayed) { self.delay.draw() } else { 0 };
+                self.queue.push(request, payload, delay, self.now);
+            }
             Err(reason) => out.report(Report::Refused { kind: "publish", reason, from: None }),
         }
     }
@@ -47,7 +49,7 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// Gives up on the matching envelopes. Their messages may have been read, so they are not sealed again.
+    /// Gives up on the matching envelopes. Their messages may have been read.
     pub(super) fn lose(&mut self, is_lost: impl Fn(Round, &Awaited) -> bool, out: &mut Outbox) {
         let lost = self.awaited.extract_if(.., |(round, _), awaited| is_lost(*round, awaited));
         for ((round, _), awaited) in lost.collect::<Vec<_>>() {
@@ -66,11 +68,6 @@ impl<C: Checks> Client<C> {
         awaited.map(|((round, _), _)| *round)
     }
 
-    /// Whether a message was sealed for this round.
-    pub(super) fn has_written_in(&self, round: Round) -> bool {
-        self.written().any(|(_, sealed)| sealed == round)
-    }
-
     /// The sealed messages, by their number in the queue, with the round in which each was first sealed.
     pub(super) fn written(&self) -> impl Iterator<Item = (u64, Round)> {
         let in_slots =
@@ -79,7 +76,7 @@ impl<C: Checks> Client<C> {
     }
 
     /// Verifies that the whole roster has disclaimed a header. No envelope under it can then be read, so this client's
-    /// message may go into a later round.
+    /// message is handed back.
     pub(super) fn disclaimed(&mut self, disclaimers: &[Disclaimer], out: &mut Outbox) -> Handled {
         let refused = |reason| Err(("disclaimed", reason));
         let Some(Disclaimer { log, round, header, .. }) = disclaimers.first().copied() else {
@@ -115,11 +112,10 @@ impl<C: Checks> Client<C> {
         Ok(())
     }
 
-    /// Ends a round that its whole roster has disclaimed, and requeues the message that was sealed for it.
+    /// Ends a round that its whole roster has disclaimed, and hands back the message that was sealed for it.
     pub(super) fn abandon(&mut self, round: Round, header: Digest, out: &mut Outbox) {
         if let Some(current) = self.current.as_mut().filter(|current| current.digest == header) {
-            // Cover traffic takes the same steps, so the two are indistinguishable. A message still being sealed is
-            // requeued.
+            // Cover traffic takes the same steps, so the two are indistinguishable.
             current.over = true;
             self.queue.cancel_sealing();
             if current.header.repeat.is_some() {
@@ -127,14 +123,10 @@ impl<C: Checks> Client<C> {
             }
         }
         let Some(awaited) = self.awaited.remove(&(round, header)) else { return };
-        // The hosts of attested servers hold the identity keys. They could forge disclaimers, read the message in any
-        // number of rounds, and intersect the participants.
-        let is_forgeable = self.config.gates_servers && self.requirement.is_none();
-        let attempt = if is_forgeable { Attempt::Counted } else { Attempt::FreeWithDeadline };
         if let Some(part) = awaited.part {
-            self.stayed_unread(part, round, attempt, out);
+            self.stayed_unread(part, round, out);
         } else if let Some(number) = awaited.written {
-            self.queue.retry(number, round, attempt, out);
+            self.queue.complete(number, Outcome::Dropped, round, out);
         }
     }
 
@@ -219,7 +211,7 @@ impl<C: Checks> Client<C> {
         let is_there = black_box(layout.holds(awaited.slot, payload.as_bytes(), &record.broadcast));
         let Some(number) = awaited.written else { return };
         if !is_included {
-            return self.queue.retry(number, record.round, Attempt::Counted, out);
+            return self.queue.complete(number, Outcome::Dropped, record.round, out);
         }
         let has_landed = is_there || !self.checks.enforce(Check::SlotRead);
         let outcome = if has_landed { Outcome::Landed } else { Outcome::Collided };

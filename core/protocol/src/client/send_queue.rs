@@ -1,27 +1,39 @@
 //! The publisher's messages, from submission to their one reported outcome.
 //!
+//! Each has a moment, which is fixed when it is sent, and goes only into the round whose window has that moment. So
+//! nobody can make a message wait until its author is the only one who still has any. It is never sealed twice.
+//!
 //! The length of the queue is secret, and an aggregator can time the inputs that it causes. No method that such an
-//! input reaches may therefore walk the queued messages.
+//! input reaches may therefore walk the queued messages, except at the client's first round.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::hint::black_box;
 use core::time::Duration;
 
-use super::ATTEMPTS_MAX;
+use super::timeline::{Timeline, Window};
 use crate::layout::slot::Payload;
 use crate::machine::{Outbox, Outcome, Report, RequestId};
 use crate::types::id::Round;
+use crate::types::refused::Refused;
 use crate::types::time::Time;
+use crate::wire::ticks::Ticks;
 
-/// Messages whose outcome is not known, by sequence number. A retry keeps its position.
+/// Messages whose outcome is not known, by sequence number.
 #[derive(Default)]
 pub(super) struct SendQueue {
+    /// See [`super::Config::cadence`].
+    cadence: u32,
+    timeline: Timeline,
     entries: BTreeMap<u64, Entry>,
     /// The entry whose envelope for the current round is being made.
     sealing: Option<u64>,
     /// The entries whose envelopes were made and are awaited. All others are queued.
     sealed: BTreeSet<u64>,
     next_number: u64,
+    /// The queued entries, by their moments.
+    moments: BTreeSet<(Duration, u64)>,
+    /// Those before this place have missed their rounds.
+    passed: (Duration, u64),
     /// The deadlines of the entries that have not expired.
     deadlines: BTreeSet<(Duration, u64)>,
     /// The entries with lower numbers were published before the last suspension.
@@ -33,8 +45,10 @@ pub(super) struct SendQueue {
 struct Entry {
     request: RequestId,
     payload: Payload,
-    /// How many of its envelopes have counted towards [`ATTEMPTS_MAX`].
-    attempts: u32,
+    /// Its send delay, in ticks.
+    delay: u32,
+    /// Until the client's first round, which tells the period, this is when it was sent.
+    moment: Duration,
     deadline: Option<Duration>,
     /// It was withdrawn or overdue, and its outcome was reported.
     expired: bool,
@@ -45,15 +59,10 @@ struct Entry {
 pub enum Overdue {
     /// Its deadline has passed.
     Deadline,
-    /// The machine was suspended, and the message is in no envelope that could be read.
+    /// The machine was suspended while it was queued.
     Suspension,
-}
-
-/// Whether an envelope that stayed unread counts towards [`ATTEMPTS_MAX`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Attempt {
-    Counted,
-    FreeWithDeadline,
+    /// The round that covers its moment has not taken it, or none can cover it any more.
+    Missed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -67,11 +76,24 @@ pub(super) enum Phase {
 }
 
 impl SendQueue {
-    pub(super) fn push(&mut self, request: RequestId, payload: Payload) {
-        let entry = Entry { request, payload, attempts: 0, deadline: None, expired: false };
-        self.entries.insert(self.next_number, entry);
-        self.next_number =
-            self.next_number.checked_add(1).expect("the send queue's counter overflowed 64 bits");
+    pub(super) fn new(cadence: u32) -> Self {
+        Self { cadence, ..Self::default() }
+    }
+
+    pub(super) fn push(&mut self, request: RequestId, payload: Payload, delay: u32, now: Time) {
+        let (number, now) = (self.next_number, self.elapsed_at(now));
+        self.next_number = number.checked_add(1).expect("the send queue's counter overflowed 64 bits");
+        self.entries
+            .insert(number, Entry { request, payload, delay, moment: now, deadline: None, expired: false });
+        self.schedule(number, now);
+    }
+
+    /// Gives an entry its moment, behind those of the other queued ones.
+    fn schedule(&mut self, number: u64, now: Duration) {
+        let Some(entry) = self.entries.get_mut(&number) else { return };
+        let after = self.moments.range(self.passed..).next_back().map(|(moment, _)| *moment);
+        entry.moment = self.timeline.moment(now, after, entry.delay, self.cadence).unwrap_or(now);
+        self.moments.insert((entry.moment, number));
     }
 
     /// Sets the deadline of the newest message, unless `request` was refused or already has one.
@@ -88,28 +110,40 @@ impl SendQueue {
         self.awake_from = self.next_number;
     }
 
-    pub(super) const fn advance_deadlines(&mut self, uncounted: Duration) {
+    pub(super) const fn add_uncounted(&mut self, uncounted: Duration) {
         self.uncounted = self.uncounted.saturating_add(uncounted);
     }
 
-    /// Converts a reading of the client's clock into the time that has really passed, in which deadlines are kept.
+    /// Converts a reading of the client's clock into the time that has really passed, in which moments and deadlines
+    /// are kept.
     fn elapsed_at(&self, time: Time) -> Duration {
         time.since(Time::default()).saturating_add(self.uncounted)
     }
 
-    pub(super) fn next_expiry(&self) -> Option<Time> {
-        let (deadline, _) = self.deadlines.first()?;
-        Some(Time::default().after(deadline.saturating_sub(self.uncounted)))
+    /// When no round can cover the earliest moment any more, and its entry.
+    fn first_lapse(&self) -> Option<(Duration, u64)> {
+        self.moments
+            .first()
+            .map(|(moment, number)| (moment.saturating_add(self.timeline.patience()), *number))
     }
 
-    /// A suspension takes precedence over a deadline that has passed during it.
+    pub(super) fn next_expiry(&self) -> Option<Time> {
+        let (at, _) = self.deadlines.first().copied().into_iter().chain(self.first_lapse()).min()?;
+        Some(Time::default().after(at.saturating_sub(self.uncounted)))
+    }
+
+    /// A suspension takes precedence over what has passed during it.
     pub(super) fn overdue(&self, now: Time) -> Option<(RequestId, Overdue)> {
         let now = self.elapsed_at(now);
-        let (number, cause) = match self.oldest_queued().filter(|number| *number < self.awake_from) {
-            Some(number) => (number, Overdue::Suspension),
-            None => (self.deadlines.first().filter(|(deadline, _)| *deadline <= now)?.1, Overdue::Deadline),
-        };
-        Some((self.entries.get(&number)?.request, cause))
+        let if_due = |(at, number): (Duration, u64)| (at <= now).then_some(number);
+        let missed = self.moments.first().filter(|first| **first < self.passed).map(|(_, number)| *number);
+
+        let causes = [
+            (self.oldest_queued().filter(|number| *number < self.awake_from), Overdue::Suspension),
+            (self.deadlines.first().copied().and_then(if_due), Overdue::Deadline),
+            (missed.or(self.first_lapse().and_then(if_due)), Overdue::Missed),
+        ];
+        causes.into_iter().find_map(|(number, cause)| Some((self.entries.get(&number?)?.request, cause)))
     }
 
     pub(super) fn len(&self) -> usize {
@@ -117,11 +151,10 @@ impl SendQueue {
     }
 
     pub(super) fn count(&self, phase: Phase) -> usize {
-        let (sealing, sealed) = (usize::from(self.sealing.is_some()), self.sealed.len());
         match phase {
-            Phase::Queued => self.entries.len().saturating_sub(sealing).saturating_sub(sealed),
-            Phase::Sealing => sealing,
-            Phase::Sealed => sealed,
+            Phase::Queued => self.moments.len(),
+            Phase::Sealing => usize::from(self.sealing.is_some()),
+            Phase::Sealed => self.sealed.len(),
         }
     }
 
@@ -152,17 +185,35 @@ impl SendQueue {
         self.payload(self.oldest_queued()?)
     }
 
-    /// Selects the oldest queued message for the current round, unless it is overdue. The round then gets cover traffic,
-    /// because the time to skip overdue messages would reveal them. An empty queue takes the same lookups.
-    pub(super) fn start_sealing(&mut self, now: Time) -> Option<&Payload> {
+    /// The window of a first round; see [`Timeline::admit`]. The messages that were sent before the client's first
+    /// round count from its end.
+    pub(super) fn admit(&mut self, ticks: Ticks, now: Time) -> Result<Option<Window>, Refused> {
+        let is_first = self.timeline.last_end().is_none();
+        let window = self.timeline.admit(ticks, self.elapsed_at(now))?;
+        if is_first && let Some(end) = self.timeline.last_end() {
+            for (_, number) in core::mem::take(&mut self.moments) {
+                self.schedule(number, end);
+            }
+        }
+        Ok(window)
+    }
+
+    /// Uses up a window, and selects its first message if `may_write`. Its other messages and all earlier ones are then
+    /// overdue. If the first one is overdue already, the round gets cover traffic, because the time to skip messages
+    /// would reveal them. An empty queue takes the same lookups.
+    pub(super) fn start_sealing(&mut self, window: &Window, may_write: bool, now: Time) -> Option<&Payload> {
         let now = self.elapsed_at(now);
-        let oldest = self.oldest_queued();
-        let number = oldest.unwrap_or(self.next_number);
+        let end = (*window.end(), self.next_number);
+        let first = self.moments.range(self.passed.max((*window.start(), 0))..).next().copied();
+        self.passed = self.passed.max(end);
+
+        let (moment, number) = first.unwrap_or(end);
         let deadline = self.entries.get(&number).and_then(|entry| entry.deadline).unwrap_or(Duration::MAX);
-        let was_suspended = number < self.awake_from;
-        if black_box(oldest.is_none() | (deadline <= now) | was_suspended) {
+        let is_overdue = (deadline <= now) | (number < self.awake_from);
+        if black_box(!may_write | ((moment, number) >= end) | is_overdue) {
             return None;
         }
+        self.moments.remove(&(moment, number));
         assert!(self.sealing.replace(number).is_none(), "the send queue started sealing twice");
         self.payload(number)
     }
@@ -174,22 +225,12 @@ impl SendQueue {
         Some((number, self.entries.get(&number)?.request))
     }
 
-    /// Requeues the selected message, whose envelope was not made, unless it has expired.
+    /// Gives up the selected message, whose envelope was not made. It has missed its round.
     pub(super) fn cancel_sealing(&mut self) {
-        if let Some(number) = self.sealing.take().filter(|number| self.is_expired(*number)) {
-            self.entries.remove(&number);
-        }
-    }
-
-    /// Requeues a message that provably stayed unread, unless it has expired or used up its attempts.
-    pub(super) fn retry(&mut self, number: u64, round: Round, attempt: Attempt, out: &mut Outbox) {
-        let Some(entry) = self.entries.get_mut(&number) else { return };
-        if attempt == Attempt::Counted || entry.deadline.is_none() {
-            entry.attempts = entry.attempts.saturating_add(1);
-        }
-        self.sealed.remove(&number);
-        if entry.attempts >= ATTEMPTS_MAX || entry.expired {
-            self.complete(number, Outcome::Dropped, round, out);
+        let Some(number) = self.sealing.take() else { return };
+        match self.entries.get(&number) {
+            Some(Entry { moment, expired: false, .. }) => _ = self.moments.insert((*moment, number)),
+            Some(_) | None => drop(self.entries.remove(&number)),
         }
     }
 
@@ -209,7 +250,7 @@ impl SendQueue {
             Phase::Sealing => current,
             Phase::Sealed => sealed_in(number),
         };
-        self.forget_deadline(number);
+        self.forget_times(number);
         self.entries.entry(number).and_modify(|entry| entry.expired = true);
         out.report(Report::Published {
             request,
@@ -229,14 +270,16 @@ impl SendQueue {
     /// Removes a message and reports its outcome, unless its expiry was reported.
     pub(super) fn complete(&mut self, number: u64, outcome: Outcome, round: Round, out: &mut Outbox) {
         self.sealed.remove(&number);
-        self.forget_deadline(number);
+        self.forget_times(number);
         if let Some(Entry { request, expired: false, .. }) = self.entries.remove(&number) {
             out.report(Report::Published { request, outcome, round });
         }
     }
 
-    fn forget_deadline(&mut self, number: u64) {
-        if let Some(deadline) = self.entries.get_mut(&number).and_then(|entry| entry.deadline.take()) {
+    fn forget_times(&mut self, number: u64) {
+        let Some(entry) = self.entries.get_mut(&number) else { return };
+        self.moments.remove(&(entry.moment, number));
+        if let Some(deadline) = entry.deadline.take() {
             self.deadlines.remove(&(deadline, number));
         }
     }
@@ -258,21 +301,19 @@ impl SendQueue {
             taken.all(|number| self.entries.contains_key(number)),
             "the send queue marks an entry as sealed that it does not hold"
         );
-        for (number, entry) in &self.entries {
-            assert!(
-                entry.attempts < ATTEMPTS_MAX,
-                "the send queue exceeded the limit of {ATTEMPTS_MAX} attempts"
-            );
-            assert!(
-                !entry.expired || self.phase(*number) != Phase::Queued,
-                "the send queue did not remove an expired entry"
-            );
-        }
+
+        let queued = || self.entries.iter().filter(|(number, _)| self.phase(**number) == Phase::Queued);
+        assert!(queued().all(|(_, entry)| !entry.expired), "the send queue did not remove an expired entry");
+        assert!(
+            self.moments == queued().map(|(number, entry)| (entry.moment, *number)).collect(),
+            "the send queue's moments disagree with its entries"
+        );
         let deadlines = self.entries.iter().filter_map(|(number, entry)| Some((entry.deadline?, *number)));
         assert!(
             self.deadlines == deadlines.collect(),
             "the send queue's deadlines disagree with its entries"
         );
+
         let open = self.entries.values().filter(|entry| !entry.expired).map(|entry| entry.request);
         assert!(
             unanswered.is_subset(&open.collect()),

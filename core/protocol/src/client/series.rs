@@ -8,7 +8,6 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use core::hint::black_box;
 
-use super::send_queue::Attempt;
 use super::{Awaited, Client};
 use crate::checks::{Check, Checks};
 use crate::layout::coded::Entry;
@@ -149,23 +148,23 @@ impl<C: Checks> Client<C> {
         }
     }
 
-    /// Handles an envelope that can never be read. The message is requeued only if that was the first round's, because
-    /// an honest server then unblinds no repeat that includes this client.
-    pub(super) fn stayed_unread(&mut self, part: Part, round: Round, attempt: Attempt, out: &mut Outbox) {
+    /// Handles an envelope that can never be read. The message is handed back only if that was the first round's,
+    /// because an honest server then unblinds no repeat that includes this client.
+    pub(super) fn stayed_unread(&mut self, part: Part, round: Round, out: &mut Outbox) {
         self.leave(part.id);
         if round != part.id.0 && self.checks.enforce(Check::SeriesKept) {
             return;
         }
         self.awaited.retain(|_, awaited| !awaited.is_part_of(part.id));
         if let Some(number) = self.series.tallies.remove(&part.id).and_then(|tally| tally.written) {
-            self.queue.retry(number, round, attempt, out);
+            self.queue.complete(number, Outcome::Dropped, round, out);
         }
     }
 
     /// Updates a series' tally from the confirmed record of one of its envelopes.
     pub(super) fn tally_record(&mut self, part: Part, index: u32, record: &Record, out: &mut Outbox) {
         if !record.participants.get(index) {
-            return self.stayed_unread(part, record.round, Attempt::Counted, out);
+            return self.stayed_unread(part, record.round, out);
         }
         let Some(tally) = self.series.tallies.get_mut(&part.id) else { return };
         let contents = Contents::of(&self.config.params, record).unwrap_or_default();

@@ -58,11 +58,6 @@ impl<C: Checks> Keyring<C> {
         Done::SealedCoded { envelope, entry }
     }
 
-    /// The coin comes from the generator of the slots, which is secret and reseeded at every key change.
-    pub(super) fn toss_coin(&mut self, sides: u32) -> Done {
-        Done::CoinTossed(self.slots.below(sides.max(1).into()) == 0)
-    }
-
     /// The pair keys with the header's servers. `None` if the header is of another group, the round key is not that of
     /// `epoch`, or a server's key has small order.
     fn roster_pairs(&mut self, header: &Header, epoch: Epoch) -> Option<Vec<PairKey>> {

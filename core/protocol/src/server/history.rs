@@ -84,7 +84,7 @@ impl<C: Checks> Server<C> {
             Transition::RoundOpened { header, digest, .. } => {
                 self.opened_at = self.now;
                 if header.repeat.is_none() {
-                    self.last_opened = Some(self.now);
+                    self.clock.opened(header.ticks(), self.now);
                 }
                 self.newcomer = false;
                 self.pending = None;

@@ -16,6 +16,7 @@ use crate::machine::{Effect, Job, Outbox, Report};
 use crate::signatures::signed::SignedRecord;
 use crate::types::id::{Digest, Epoch, LogId, PeerId, Round};
 use crate::types::refused::Refused;
+use crate::types::time::Time;
 use crate::wire::message::{Command, Disclaimer, Header, HeaderSignature, Message, Partial};
 
 #[derive(Debug, Default)]
@@ -49,6 +50,9 @@ pub(super) struct Promise {
     pub(super) partial: Option<Box<Partial>>,
     /// The keyring lacks the key that the header lists, or has made a conflicting promise with it.
     pub(super) withheld: bool,
+    /// From then on, no partial is begun. A round that stayed open could otherwise be shown to one client much later
+    /// than to the others, and cover another time for it.
+    lapses_at: Time,
 }
 
 impl Promises {
@@ -70,6 +74,7 @@ impl Promises {
             signature: None,
             partial: None,
             withheld: false,
+            lapses_at: Time::NEVER,
         })
     }
 
@@ -99,6 +104,19 @@ impl Promises {
 
     pub(super) fn signs_header(&mut self, log: LogId, round: Round) {
         self.signed = Some((log, round));
+    }
+
+    pub(super) fn lapse_at(&mut self, time: Time) {
+        if let Some(promise) = &mut self.current {
+            promise.lapses_at = time;
+        }
+    }
+
+    /// Whether the open round's partial may still be begun, or was begun in time.
+    pub(super) fn is_in_time(&self, now: Time) -> bool {
+        self.current.as_ref().is_some_and(|promise| {
+            now < promise.lapses_at || promise.partial.is_some() || self.making.contains_key(&promise.header)
+        })
     }
 
     /// Whether this process has begun to sign the open round's header, and can keep that promise.

@@ -236,7 +236,7 @@ impl<C: Checks> Server<C> {
             None if logged < floor => self.now,
             None => {
                 // A slow log delays the opening, so only a changed floor does not wait a whole deadline for it.
-                let period_ends = self.last_opened.map(|last| last.after(self.config.round_period));
+                let period_ends = self.clock.next_tick_at();
                 let opening = period_ends.unwrap_or_default().max(self.rekeying.idle_since).max(self.led_at);
                 let is_early = self.now.max(next.resend_at).after(self.config.resend) <= opening;
                 let wait = if logged == floor { self.config.round_deadline } else { self.config.resend };

@@ -23,6 +23,9 @@ use crate::wire::registry::ClientRegistry;
 /// aggregator may have rejected its roster as too small.
 const UNANSWERED: Duration = Duration::from_secs(8);
 
+/// How long after the round deadline a server still makes its partial for a first round. That allows for an election.
+const ELECTION: Duration = Duration::from_secs(10);
+
 impl<C: Checks> Server<C> {
     /// The header policy: whether this server signs the header, evaluated at the log position of the opening, before
     /// the opening is applied.
@@ -107,7 +110,8 @@ impl<C: Checks> Server<C> {
             // hold the aggregate before the keyring has returned this process's own signature.
             let as_signed =
                 promise.signature.as_ref().is_some_and(|own| applied.participants.is_disjoint(&own.refused));
-            if !open.partials.contains_key(&me) && enough && as_signed && self.shortfall_of(open).is_none() {
+            let is_allowed = enough && as_signed && self.promises.is_in_time(self.now);
+            if !open.partials.contains_key(&me) && is_allowed && self.shortfall_of(open).is_none() {
                 wanted.push(Want::Partial(open.digest));
             }
         }
@@ -214,6 +218,8 @@ impl<C: Checks> Server<C> {
                 if !is_repeat && !self.promises.has_signed(open) {
                     self.promises.pending = Arc::clone(&self.pending_clients.listed);
                     self.promises.floor = self.participant_floor();
+                    self.promises
+                        .lapse_at(self.now.after(self.config.round_deadline.saturating_add(ELECTION)));
                 }
                 self.promises.signs_header(log, round);
                 out.push(Effect::Work(Job::SignHeader { key_epoch, log, round, header, refused }));
@@ -236,7 +242,7 @@ impl<C: Checks> Server<C> {
     }
 
     pub(super) fn next_first_round(&self) -> Time {
-        self.last_opened.map_or(self.now, |last| last.after(self.config.round_period))
+        self.clock.next_tick_at().unwrap_or(self.now)
     }
 
     /// Whether this server leads and a round is due and possible.
@@ -374,6 +380,10 @@ impl<C: Checks> Server<C> {
             Some(series) => self.repeat_header(series, nonce),
             None => self.first_header(log, nonce, aggregator),
         };
+        if header.repeat.is_none() {
+            let fresh = header.ticks().timeline;
+            self.clock.ticks(self.now, fresh).write(&mut header.nonce);
+        }
         self.checks.opening(&mut header);
         self.own_opening = Some(header.digest());
         out.push(Effect::Propose(Command::OpenRound(header)));

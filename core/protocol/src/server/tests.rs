@@ -664,7 +664,7 @@ fn without_participant_floor_small_rounds_are_signed() {
 #[test]
 fn without_fresh_nonce_headers_repeat_theirs() {
     let mut play = enrolled_without(Check::FreshNonce);
-    assert_eq!(opened(&play.lead(0))[0].nonce, [0; 32]);
+    assert_eq!(opened(&play.lead(0))[0].nonce[..16], [0; 16]);
 }
 
 #[test]

@@ -116,6 +116,8 @@ refused! {
     Stopping = "stopping",
     /// A server of the roster does not meet this client's attestation requirements.
     UnfitServer = "unfit-server",
+    /// The header has come too late, or covers a time that this client has given to an earlier round.
+    WrongTime = "wrong-time",
 }
 
 impl fmt::Display for Refused {

@@ -122,7 +122,8 @@ pub struct Header {
     pub log: LogId,
     /// The number of the last opened round, plus one.
     pub round: Round,
-    /// Fresh random bytes from the leader, so that pads differ even if a round number is reused.
+    /// Fresh random bytes from the leader, so that pads differ even if a round number is reused. In a first round, the
+    /// second half holds its [ticks](Self::ticks) instead.
     pub nonce: [u8; 32],
     /// The committee's identifier.
     pub group: GroupId,

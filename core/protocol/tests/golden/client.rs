@@ -14,6 +14,7 @@ use zipnet_core::wire::message::{AnnouncedState, LiveHeader, Message, Record};
 use super::runner;
 use super::words::{common_input, effects, list, number, option, signed_record, waits};
 use crate::roles::cast::{Cast, Plan, Play, sent};
+use zipnet_core::wire::ticks::Ticks;
 
 pub(crate) struct Stage {
     play: Play<Client<Strict>>,
@@ -68,7 +69,12 @@ impl Stage {
         let round = number(words, "round", 1);
         match what {
             "live" => {
-                let mut plan = Plan::round(round);
+                // A tick lasts one second, and a round covers those since the last header.
+                let opened_ms = self.play.now.0 / 1_000_000;
+                let last = self.rounds.values().filter_map(|(plan, _)| plan.ticks).map(Ticks::last).max();
+                let count = last.map_or(1, |last| opened_ms / 1_000 - last).try_into().unwrap();
+                let ticks = Some(Ticks { timeline: 1, opened_ms, period_ms: 1_000, count });
+                let mut plan = Plan { ticks, ..Plan::round(round) };
                 plan.roster = list(words, "roster", &[0, 1, 2]);
                 plan.refused = list(words, "refused", &[]).iter().map(|place| *place as u32).collect();
                 let before = number(words, "previous", 0);

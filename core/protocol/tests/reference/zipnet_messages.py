@@ -261,7 +261,7 @@ REASONS = (
     "duplicate equivocation not-registered not-voter not-in-roster unsorted-roster wrong-roster roster-too-small "
     "below-floor too-few-participants not-live no-round aggregate-in refused-client not-aggregator "
     "aggregator-not-configured unknown-record retired barred too-many foreign-key already-promised not-in-registry "
-    "pin-missing stopping unfit-server").split()
+    "pin-missing stopping unfit-server wrong-time").split()
 REASON = below(len(REASONS))
 
 COMMAND = choice(

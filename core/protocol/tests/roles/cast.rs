@@ -26,6 +26,7 @@ use zipnet_core::wire::message::{
     Record, RecordSignature, RosterServer,
 };
 use zipnet_core::wire::registry::ClientRegistry;
+use zipnet_core::wire::ticks::Ticks;
 
 use crate::fixture::{Binding, GROUP, LOG, Member, done};
 
@@ -50,6 +51,8 @@ pub(crate) struct Plan {
     pub(crate) previous: (u64, Digest),
     pub(crate) min_participants: u32,
     pub(crate) refused: Vec<u32>,
+    /// By default, the round covers the millisecond before it arrives, whenever that is.
+    pub(crate) ticks: Option<Ticks>,
 }
 
 impl Plan {
@@ -63,7 +66,13 @@ impl Plan {
             previous: (0, Digest::default()),
             min_participants: 2,
             refused: vec![],
+            ticks: None,
         }
+    }
+
+    fn ticks(&self) -> Ticks {
+        let timeline = self.round.try_into().unwrap_or(0);
+        self.ticks.unwrap_or(Ticks { timeline, opened_ms: 0, period_ms: 1, count: 1 })
     }
 }
 
@@ -145,10 +154,12 @@ impl Cast {
     }
 
     pub(crate) fn live(&mut self, plan: &Plan) -> LiveHeader {
+        let mut nonce = [0x20; 32];
+        plan.ticks().write(&mut nonce);
         let header = Header {
             log: plan.log,
             round: Round(plan.round),
-            nonce: [0x20; 32],
+            nonce,
             group: GROUP,
             params: self.params,
             previous: Previous {

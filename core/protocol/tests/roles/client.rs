@@ -10,10 +10,7 @@ use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{self, Done, Effect, Job, Outbox, Outcome, Report, RequestId};
-use zipnet_core::signatures::attestation::BootKey;
-use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Kind, Topic};
 use zipnet_core::signatures::descriptor::Pins;
-use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
@@ -459,29 +456,23 @@ fn disclaimers_that_are_not_the_whole_rosters_bring_nothing_back() {
         assert!(disclaim(&mut play, others).is_empty());
         assert_eq!(refusals(&disclaim(&mut play, vec![])), [Refused::Malformed]);
         assert_eq!(play.machine.backlog(), (0, 1));
-        disclaim(&mut play, good.clone());
-        assert_eq!(play.machine.backlog(), (1, 0));
+        assert_eq!(outcomes(&disclaim(&mut play, good.clone())), [(1, Outcome::Dropped)]);
         assert!(disclaim(&mut play, good).is_empty(), "once is enough");
-        assert_eq!(play.machine.backlog(), (1, 0));
     }
 }
 
 #[test]
-fn disclaimed_message_is_sealed_under_the_next_header_and_lands() {
+fn disclaimed_message_is_handed_back_and_never_sealed_again() {
     let mut play = plain();
     publish(&mut play, 1, "again");
-    let (live, first) = join(&mut play, &Plan::round(1));
+    let (live, _) = join(&mut play, &Plan::round(1));
     let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
-    disclaim(&mut play, disclaimers);
+    assert_eq!(outcomes(&disclaim(&mut play, disclaimers)), [(1, Outcome::Dropped)]);
     // The client does not seal again under the disclaimed header.
     let proof = place(&play, &Plan::round(1));
     let again = show(&mut play, live, proof);
     assert!(again.is_empty(), "the envelope is not sent any more, and no other is made");
-    let second = Plan::round(2);
-    let (live, effects) = join(&mut play, &second);
-    assert_ne!(bodies(&first), bodies(&effects));
-    let record = record(&mut play, &second, &live, &bodies(&effects)[0]);
-    assert_eq!(outcomes(&hear_record(&mut play, &record, &[0, 1, 2])), [(1, Outcome::Landed)]);
+    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1);
     assert_eq!(play.machine.backlog(), (0, 0));
 }
 
@@ -521,8 +512,7 @@ fn header_that_is_disclaimed_while_sealing_gives_the_message_back() {
     assert_eq!(play.machine.backlog(), (1, 0));
     let done = play.cast.clients[0].keyring.perform(&jobs[0], || [0x5a; 32]);
     assert!(play.feed(machine::Input::Done(done)).is_empty(), "the envelope never leaves");
-    assert_eq!(envelopes_for(&mut play, &Plan::round(2)), 1);
-    assert_eq!(play.machine.backlog(), (0, 1));
+    assert_eq!(play.machine.overdue(play.now), Some((RequestId(1), Overdue::Missed)));
 }
 
 #[test]
@@ -538,7 +528,7 @@ fn message_whose_record_never_comes_is_given_up() {
 }
 
 #[test]
-fn header_that_comes_while_sealing_takes_the_message_along() {
+fn header_that_comes_while_sealing_does_not_take_the_message_along() {
     let mut play = plain();
     publish(&mut play, 1, "slow");
     let plans = [Plan::round(1), Plan::round(2)];
@@ -548,14 +538,14 @@ fn header_that_comes_while_sealing_takes_the_message_along() {
         jobs.extend(jobs_for(&mut play, &message));
     }
     let with = |job: &Job| matches!(job, Job::Seal { cover: false, .. });
-    assert_eq!(jobs.iter().map(with).collect::<Vec<_>>(), [true, true]);
+    assert_eq!(jobs.iter().map(with).collect::<Vec<_>>(), [true, false]);
     let done: Vec<Done> =
         jobs.iter().map(|job| play.cast.clients[0].keyring.perform(job, || [0x5a; 32])).collect();
     let late = play.feed(machine::Input::Done(done[0].clone()));
     assert!(late.is_empty(), "the first envelope never leaves");
     let effects = play.feed(machine::Input::Done(done[1].clone()));
     assert_eq!(bodies(&effects).len(), 1);
-    assert_eq!(play.machine.backlog(), (0, 1));
+    assert_eq!(play.machine.overdue(play.now), Some((RequestId(1), Overdue::Missed)));
 }
 
 #[test]
@@ -904,44 +894,17 @@ fn a_held_header_survives_junk_and_the_replays_of_other_peers() {
 }
 
 #[test]
-fn each_round_has_a_coin_of_its_own_whatever_the_client_has_missed() {
-    let mut play = plain();
-    let mut tosses = play.feed(Input::SendDelay(3));
-    let (mut rounds, mut written) = (0, 0);
-    // It sees only every hundredth round, so each one is its first after an absence.
-    for round in (100..=20_000).step_by(100) {
-        if play.machine.backlog().0 == 0 {
-            publish(&mut play, round, "hello");
-        }
-        let plan = Plan { roster: vec![0], previous: (round - 1, Digest::default()), ..Plan::round(round) };
-        let shown = live_for(&mut play, &plan);
-        tosses.extend([hear(&mut play, &shown), hear(&mut play, &shown)].concat());
-        (rounds, written) = (rounds + 1, written + play.machine.backlog().1);
-    }
-    tosses.retain(|effect| matches!(effect, Effect::Work(Job::TossCoin { sides: 4 })));
-    assert_eq!(tosses.len(), rounds + 1, "a resend tosses nothing");
-    // A quarter of 200, within four standard deviations.
-    assert!((26..=74).contains(&written), "{written}");
-}
-
-#[test]
 fn a_stop_drops_only_the_messages_that_cannot_have_been_read() {
-    for (is_disclaimed, dropped) in [(false, &[2][..]), (true, &[1, 2])] {
-        let mut play = plain();
-        publish(&mut play, 1, "sealed");
-        publish(&mut play, 2, "queued");
-        let (live, _) = join(&mut play, &Plan::round(1));
-        if is_disclaimed {
-            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
-            disclaim(&mut play, disclaimers);
-        }
-        let effects = play.feed(machine::Input::Stop);
-        assert_eq!(outcomes(&effects), Vec::from_iter(dropped.iter().map(|it| (*it, Outcome::Dropped))));
-        assert!(sent(&effects).is_empty());
-    }
+    let mut play = plain();
+    publish(&mut play, 1, "sealed");
+    publish(&mut play, 2, "queued");
+    join(&mut play, &Plan::round(1));
+
+    let effects = play.feed(machine::Input::Stop);
+    assert_eq!(outcomes(&effects), [(2, Outcome::Dropped)]);
+    assert!(sent(&effects).is_empty());
 }
 
-/// A Byzantine aggregator can replay a client's old bundles one after another.
 #[test]
 fn a_key_expires_at_its_maximum_age_despite_new_epochs() {
     let mut play = plain();
@@ -1072,7 +1035,8 @@ fn a_header_cannot_overtake_an_expiry() {
         let mut play = plain();
         let tick_at = play.machine.deadline().at;
         publish_limited(&mut play, deadline);
-        assert_eq!((play.machine.deadline().at, play.machine.next_expiry()), (tick_at, deadline));
+        assert_eq!(play.machine.deadline().at, tick_at);
+        assert!(deadline.is_none() || play.machine.next_expiry() == deadline);
         play.now = Time(9);
         if was_suspended {
             assert!(play.feed(Input::Resumed).is_empty());
@@ -1086,83 +1050,27 @@ fn a_header_cannot_overtake_an_expiry() {
 }
 
 #[test]
-fn a_suspension_ends_a_sealed_message_only_if_it_stays_unread() {
+fn a_sealed_message_awaits_its_outcome_after_a_suspension() {
     let mut play = plain();
     publish_limited(&mut play, None);
     let (live, _) = join(&mut play, &Plan::round(1));
     play.feed(Input::Resumed);
     assert_eq!((play.machine.overdue(play.now), play.machine.rounds_in_a_row(play.now)), (None, 0));
     let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
-    disclaim(&mut play, disclaimers);
-    join(&mut play, &Plan::round(2));
-    assert_eq!(play.machine.overdue(play.now), Some((RequestId(1), Overdue::Suspension)));
-}
-
-#[test]
-fn a_disclaimed_round_is_free_only_with_a_deadline_and_proof() {
-    for (deadline, is_attested, waiting) in
-        [(Some(Time(1)), false, 1), (None, false, 0), (Some(Time(1)), true, 0)]
-    {
-        let mut play = linked(Strict, |_, config| config.gates_servers = is_attested);
-        publish_limited(&mut play, deadline);
-        for round in 1..=3 {
-            let (live, _) = join(&mut play, &Plan::round(round));
-            for server in play.machine.unjudged() {
-                play.feed(Input::ServerJudged { server, admitted: true });
-            }
-            assert_eq!(play.machine.backlog(), (0, 1));
-            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
-            disclaim(&mut play, disclaimers);
-        }
-        assert_eq!(play.machine.backlog(), (waiting, 0));
-    }
-}
-
-#[test]
-fn a_countersigned_disclaimer_costs_no_attempt() {
-    for (deadline, waiting) in [(Some(Time(1)), 1), (None, 0)] {
-        let mut play = plain();
-        for (seed, server) in (0..).zip(&mut play.cast.servers) {
-            server.keyring.attest_by(BootKey::from_seed(&[seed; 32]));
-            server.bundle = server.make_bundle(1, true);
-        }
-        play.feed(Input::RequireCountersignatures);
-        publish_limited(&mut play, deadline);
-        for round in 1..=3 {
-            let (live, _) = join(&mut play, &Plan::round(round));
-            for server in play.machine.unjudged() {
-                play.feed(Input::ServerJudged { server, admitted: true });
-            }
-            countersign(&mut play, &live, Kind::Header, &live.signatures);
-            let disclaimers = play.cast.disclaim(&live.header, &[0, 1, 2]);
-            disclaim(&mut play, disclaimers.clone());
-            assert_eq!(play.machine.backlog(), (0, 1), "the hosts could have forged these");
-            countersign(&mut play, &live, Kind::Disclaimer, &disclaimers);
-        }
-        assert_eq!(play.machine.backlog(), (waiting, 0));
-    }
-}
-
-/// Delivers the roster's countersignatures of its `values`. A server's index is the seed of its boot key.
-fn countersign(play: &mut Play<Client<Strict>>, live: &LiveHeader, kind: Kind, values: &[impl Signed]) {
-    let roster = live.header.servers.iter().map(|server| server.peer);
-    let signatures = (0..).zip(roster).zip(values).map(|((seed, server), value)| {
-        (server, BootKey::from_seed(&[seed; 32]).countersign(kind, &server, &value.signed_digest()))
-    });
-    let topic = Topic { log: live.header.log, round: live.header.round, kind };
-    let exchange = Exchange::Signatures(Countersignatures { topic, signatures: signatures.collect() }).into();
-    play.feed(machine::Input::Exchanged { from: aggregator(play), exchange });
+    assert_eq!(outcomes(&disclaim(&mut play, disclaimers)), [(1, Outcome::Dropped)]);
 }
 
 #[test]
 fn round_below_the_clients_floor_gets_cover() {
     let mut play = plain();
     let floor = play.cast.live(&Plan::round(1)).header.min_participants;
-    publish(&mut play, 1, "waits");
-    for (round, own, backlog) in [(1, floor + 1, (1, 0)), (2, floor, (0, 1))] {
+    for (round, own, sealed) in [(1, floor + 1, 0), (2, floor, 1)] {
         play.feed(Input::ParticipantFloor(own));
+        publish(&mut play, round, "hello");
+        play.wait(Duration::from_millis(1));
         assert_eq!(envelopes_for(&mut play, &Plan::round(round)), 1);
-        assert_eq!(play.machine.backlog(), backlog);
+        assert_eq!(play.machine.backlog(), (1, sealed));
+        assert_eq!(play.machine.overdue(play.now), Some((RequestId(1), Overdue::Missed)));
     }
 }
 

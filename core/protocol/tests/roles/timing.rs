@@ -1,157 +1,279 @@
-//! The distribution of the send delay, and the count of rounds in a row, on a client and its keyring.
-//!
-//! With a delay of D, a waiting message goes into a round with a probability of 1/(D + 1), whatever came before. The
-//! tests compare that with the observed frequency after each kind of history, and after each length of wait.
+//! A message's moment: its distribution, and the attacks in which only one suspect's message is to appear.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use zipnet_core::checks::Strict;
-use zipnet_core::client::{Client, Input};
-use zipnet_core::machine::{self, Done, Effect, Report, RequestId};
-use zipnet_core::types::id::Digest;
+use zipnet_core::client::{Client, Delay, Input, Overdue};
+use zipnet_core::machine::{Effect, Report, RequestId};
+use zipnet_core::types::refused::Refused;
+use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Message;
+use zipnet_core::wire::ticks::Ticks;
 
-use super::cast::{Cast, Plan, Play, RESEND, aggregator};
+use super::cast::{Cast, Plan, Play, aggregator};
 
-const IS_SLOW: bool = matches!(env!("CARGO_CRATE_NAME").as_bytes(), b"slow");
-/// A correct client fails one comparison with at most twice this probability. The keyring's seed is fixed.
-const FALSE_ALARM: f64 = 1e-5;
+const PERIOD_MS: u32 = 7_500;
+/// The member has taken part in the ticks up to this one, each in the round of that number.
+const START: u64 = 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Pattern {
-    /// Several messages always wait.
-    Backlog,
-    /// Each message follows three rounds without one.
-    Occasional,
-    /// Every round is disclaimed, so messages return to the queue.
-    Disclaimed,
-    /// Two of three rounds are below the client's participant floor.
-    SmallRounds,
-    /// This and the following absences come before every third round.
-    MissedRounds,
-    LostLink,
-    Suspended,
+/// What a client does with a header.
+#[derive(Debug, PartialEq, Eq)]
+enum Answer {
+    Cover,
+    Writes(u64),
+    Declines,
 }
 
-const PATTERNS: [Pattern; 7] = {
-    use Pattern::{Backlog, Disclaimed, LostLink, MissedRounds, Occasional, SmallRounds, Suspended};
-    [Backlog, Occasional, Disclaimed, SmallRounds, MissedRounds, LostLink, Suspended]
-};
+use Answer::{Cover, Declines, Writes};
 
-/// A round into which a waiting message could go.
-struct Chance {
-    pattern: Pattern,
-    /// The number of unused chances since the client last wrote.
-    waited: u32,
-    follows_absence: bool,
-    is_used: bool,
+struct Member(Play<Client<Strict>>);
+
+impl Member {
+    fn new() -> Self {
+        Self::with(0, 1)
+    }
+
+    fn with(delay: u32, cadence: u32) -> Self {
+        let mut member = Self::fresh(delay, cadence);
+        for tick in 1..=START {
+            assert_eq!(member.in_time(tick), Cover);
+        }
+        member
+    }
+
+    fn fresh(delay: u32, cadence: u32) -> Self {
+        let cast = Cast::new();
+        let config = zipnet_core::client::Config { cadence, ..cast.client_config() };
+        let mut play = Play::new(cast, Client::new(config, Strict));
+        play.feed(play.cast.link("aggregator"));
+        play.feed(Input::SendDelay { rounds: delay, seed: [1; 32] });
+        Self(play)
+    }
+
+    fn send(&mut self, at: f64, request: u64) {
+        self.0.now = time(at);
+        self.0.feed(Input::Publish { request: RequestId(request), payload: b"an answer".into() });
+    }
+
+    /// Shows it a round at the end of the one tick that it covers.
+    fn in_time(&mut self, tick: u64) -> Answer {
+        self.show(f64::from(u32::try_from(tick).unwrap()), tick, ticks(tick, 1))
+    }
+
+    fn show(&mut self, at: f64, round: u64, ticks: Ticks) -> Answer {
+        let play = &mut self.0;
+        play.now = time(at);
+        let plan = Plan { roster: vec![0], ticks: Some(ticks), ..Plan::round(round) };
+        let place = play.cast.registry(plan.version, &plan.clients).proof(&play.cast.client(0));
+        let shown = Message::LiveFor { live: Box::new(play.cast.live(&plan)), place };
+
+        let answer = play.hear(aggregator(play), &shown).into_iter().find_map(|effect| match effect {
+            Effect::Report(Report::Sealed { request, .. }) => Some(request.map_or(Cover, |it| Writes(it.0))),
+            _ => None,
+        });
+        let reason = play.machine.untrusted().map(|untrusted| untrusted.reason);
+        assert_eq!(reason, answer.is_none().then_some(Refused::WrongTime));
+        answer.unwrap_or(Declines)
+    }
+
+    /// Expires the messages that have missed their rounds, as the driver does.
+    fn handed_back(&mut self) -> Vec<u64> {
+        let next = || {
+            let (request, cause) = self.0.machine.overdue(self.0.now)?;
+            assert_eq!(cause, Overdue::Missed);
+            self.0.feed(Input::Expire { request });
+            Some(request.0)
+        };
+        std::iter::from_fn(next).collect()
+    }
+}
+
+/// The time after so many ticks.
+fn time(ticks: f64) -> Time {
+    Time(0).after(Duration::from_millis(PERIOD_MS.into()).mul_f64(ticks))
+}
+
+fn ticks(last: u64, count: u16) -> Ticks {
+    Ticks { timeline: 1, opened_ms: last * u64::from(PERIOD_MS), period_ms: PERIOD_MS, count }
 }
 
 #[test]
-fn the_delay_is_geometric_after_any_history() {
-    let (delays, rounds): (&[u32], _) = if IS_SLOW { (&[1, 3, 10], 1_000) } else { (&[3], 300) };
-    for &delay in delays {
-        assert_eq!(check(delay, &observe(delay, &PATTERNS, rounds, |_| false)), Ok(()), "a delay of {delay}");
+fn the_delay_is_geometric() {
+    for mean in [1, 3, 10] {
+        let mut delay = Delay::new(mean, [2; 32]);
+        let draws = Vec::from_iter((0..20_000).map(|_| delay.draw()));
+        for wait in 0..5 {
+            let waiting = draws.iter().filter(|draw| **draw >= wait);
+            let (all, ending) = waiting
+                .fold((0.0, 0.0), |(all, ending), draw| (all + 1.0, ending + f64::from(*draw == wait)));
+            let expected: f64 = all / f64::from(mean + 1);
+            assert!((ending - expected).abs() < 4.0 * expected.sqrt(), "{ending} of {all} end after {wait}");
+        }
+    }
+    assert_eq!(Delay::new(0, [2; 32]).draw(), 0);
+}
+
+#[test]
+fn a_message_goes_into_the_round_of_the_tick_that_was_drawn() {
+    let (mut member, mut draws, mut tick) = (Member::with(3, 1), Delay::new(3, [1; 32]), START);
+    for request in 0..8 {
+        member.send(f64::from(u32::try_from(tick).unwrap()) + 0.7, request);
+        let due = tick + 1 + u64::from(draws.draw());
+        for early in tick + 1..due {
+            assert_eq!(member.in_time(early), Cover);
+        }
+        assert_eq!(member.in_time(due), Writes(request));
+        tick = due;
     }
 }
 
 #[test]
-fn a_shortened_delay_is_noticed() {
-    let capped = observe(3, &[Pattern::Backlog], 300, |chance| chance.waited == 4);
-    assert!(check(3, &capped).is_err(), "no message waits for more than four rounds");
-    if IS_SLOW {
-        assert!(check(3, &observe(2, &PATTERNS, 300, |_| false)).is_err(), "the mean is one round too low");
-        let hasty =
-            observe(3, &[Pattern::LostLink], 3_000, |chance| chance.follows_absence && chance.waited > 2);
-        assert!(check(3, &hasty).is_err(), "an absence ends a long wait");
+fn further_messages_take_a_tick_each_although_headers_come_unevenly() {
+    let mut member = Member::new();
+    (1..=3).for_each(|request| member.send(5.01, request));
+    for (at, tick, request) in [(6.4, 6, 1), (7.0, 7, 2), (8.9, 8, 3)] {
+        assert_eq!(member.show(at, tick, ticks(tick, 1)), Writes(request));
     }
 }
 
-/// Shows a client `rounds` rounds of each pattern, and asserts its count of rounds in a row after each. `is_forced`
-/// plants a defect, by overriding the keyring's coin.
-fn observe(delay: u32, patterns: &[Pattern], rounds: u64, is_forced: fn(&Chance) -> bool) -> Vec<Chance> {
-    let cast = Cast::new();
-    let client = Client::new(cast.client_config(), Strict);
-    let mut play = Play::new(cast, client);
-    play.feed(play.cast.link("aggregator"));
-    play.feed(Input::SendDelay(delay));
-    play.feed(Input::ParticipantFloor(2));
-    let mut plan = Plan { roster: vec![0], ..Plan::round(0) };
-    let place = play.cast.registry(plan.version, &plan.clients).proof(&play.cast.client(0));
-    let (mut chances, mut waited, mut written_in) = (Vec::new(), 0, 0);
-    for (pattern, count) in patterns.iter().flat_map(|pattern| (0..rounds).map(|count| (*pattern, count))) {
-        let follows_absence = count % 3 == 0 && interrupt(&mut play, pattern, &mut plan);
-        if pattern != Pattern::Disclaimed {
-            plan.previous = (plan.round, Digest::default());
-        }
-        plan.round += 1;
-        plan.min_participants = if pattern == Pattern::SmallRounds && count % 3 != 0 { 1 } else { 2 };
-        let is_resting = pattern == Pattern::Occasional && plan.round <= written_in + 3;
-        if pattern == Pattern::Backlog || play.machine.backlog().0 == 0 && !is_resting {
-            play.feed(Input::Publish { request: RequestId(plan.round), payload: b"hello".into() });
-        }
-        let may_write = play.machine.backlog().0 > 0 && plan.min_participants == 2;
-        let chance = Chance { pattern, waited, follows_absence, is_used: false };
-        if is_forced(&chance) {
-            play.feed(machine::Input::Done(Done::CoinTossed(true)));
-        }
-
-        play.wait(RESEND);
-        let live = play.cast.live(&plan);
-        let shown = Message::LiveFor { live: Box::new(live.clone()), place: place.clone() };
-        let has_message =
-            |effect: &Effect| matches!(effect, Effect::Report(Report::Sealed { request: Some(_), .. }));
-        let is_used = play.hear(aggregator(&play), &shown).iter().any(has_message);
-        if pattern == Pattern::Disclaimed {
-            let disclaimers = play.cast.disclaim(&live.header, &plan.roster);
-            play.hear(aggregator(&play), &Message::Disclaimed { disclaimers });
-        }
-
-        assert_eq!(play.machine.rounds_in_a_row(play.now), 0, "no round of {pattern:?} has a record");
-        if may_write {
-            chances.push(Chance { is_used, ..chance });
-            (waited, written_in) = if is_used { (0, plan.round) } else { (waited + 1, written_in) };
-        }
-    }
-    chances
+#[test]
+fn the_cadence_counts_ticks() {
+    let mut member = Member::with(0, 4);
+    (1..=2).for_each(|request| member.send(5.5, request));
+    let written = Vec::from_iter((6..=13).filter(|tick| member.in_time(*tick) != Cover));
+    assert_eq!(written, [8, 12]);
 }
 
-/// Causes the pattern's absence, and returns whether it has one.
-fn interrupt(play: &mut Play<Client<Strict>>, pattern: Pattern, plan: &mut Plan) -> bool {
-    match pattern {
-        Pattern::MissedRounds => plan.round += 1 + plan.round % 5,
-        Pattern::LostLink => {
-            play.feed(machine::Input::Unlinked { peer: aggregator(play) });
-            play.feed(play.cast.link("aggregator"));
-        }
-        Pattern::Suspended => drop(play.feed(Input::Resumed)),
-        Pattern::Backlog | Pattern::Occasional | Pattern::Disclaimed | Pattern::SmallRounds => return false,
-    }
-    true
+#[test]
+fn messages_from_before_the_first_round_count_from_that_round() {
+    let mut member = Member::fresh(0, 1);
+    (1..=2).for_each(|request| member.send(0.0, request));
+    assert_eq!([member.in_time(9), member.in_time(10), member.in_time(11)], [Writes(1), Cover, Writes(2)]);
 }
 
-/// Applies the Chernoff bound to each group of chances. In a group's key, `None` matches any value.
-fn check(delay: u32, chances: &[Chance]) -> Result<(), String> {
-    let mut groups = BTreeMap::<_, (f64, f64)>::new();
-    for chance in chances {
-        for pattern in [None, Some(chance.pattern)] {
-            for (waited, absent) in
-                [(None, None), (Some(chance.waited), None), (None, Some(chance.follows_absence))]
-            {
-                let (all, used) = groups.entry((pattern, waited, absent)).or_default();
-                (*all, *used) = (*all + 1.0, *used + f64::from(chance.is_used));
+#[test]
+fn a_round_after_a_stall_takes_the_oldest_message_and_the_rest_are_handed_back() {
+    let mut member = Member::new();
+    (1..=3).for_each(|request| member.send(5.2, request));
+    assert_eq!(member.show(20.0, 6, ticks(20, 15)), Writes(1));
+    assert_eq!(member.handed_back(), [2, 3]);
+}
+
+#[test]
+fn a_message_waits_for_five_minutes_while_no_round_opens() {
+    let mut member = Member::new();
+    member.send(6.0, 1);
+    assert_eq!(member.0.machine.next_expiry(), Some(time(46.0)));
+    assert_eq!(member.0.machine.overdue(time(45.9)), None);
+
+    // No round reaches back that far, whatever it claims.
+    assert_eq!(member.show(43.0, 6, ticks(43, u16::MAX)), Cover);
+    assert_eq!(member.handed_back(), [1]);
+}
+
+#[test]
+fn a_suspect_that_is_shown_no_header_keeps_no_message() {
+    let mut suspect = Member::new();
+    suspect.send(5.5, 1);
+    assert_eq!(suspect.in_time(12), Cover);
+    assert_eq!(suspect.handed_back(), [1]);
+}
+
+#[test]
+fn a_withheld_header_takes_nothing_from_later_rounds() {
+    let [mut suspect, mut other] = [Member::new(), Member::new()];
+    assert_eq!(suspect.in_time(6), Cover);
+    for member in [&mut suspect, &mut other] {
+        member.send(6.5, 1);
+        assert_eq!(member.in_time(7), Writes(1));
+    }
+}
+
+#[test]
+fn headers_that_only_the_suspect_has_seen_give_it_no_earlier_round() {
+    let [mut suspect, mut other] = [Member::new(), Member::new()];
+    (6..=12).for_each(|tick| assert_eq!(suspect.in_time(tick), Cover));
+    for member in [&mut suspect, &mut other] {
+        member.send(15.0, 1);
+        assert_eq!(member.show(20.0, 13, ticks(20, 8)), Writes(1));
+    }
+}
+
+#[test]
+fn quick_rounds_and_skipped_numbers_do_not_shorten_the_delay() {
+    let mut member = Member::with(0, 4);
+    member.send(5.1, 1);
+    for round in 1..=10 {
+        let answer = member.show(5.2, 100 * round, ticks(START + round, 1));
+        assert_eq!(answer, Declines, "the time has not passed");
+    }
+    assert!(member.handed_back().is_empty());
+}
+
+#[test]
+fn a_doomed_header_just_before_the_real_one_covers_its_own_tick() {
+    let mut other = Member::new();
+    other.send(6.5, 1);
+    assert_eq!(other.show(6.99, 6, ticks(6, 1)), Cover);
+    assert_eq!(other.in_time(7), Writes(1));
+}
+
+#[test]
+fn a_client_stays_out_of_a_round_whose_time_a_doomed_one_has_used_up() {
+    let same_ticks = ticks(6, 1);
+    for real in [same_ticks, Ticks { timeline: 2, ..same_ticks }, ticks(7, 1)] {
+        let mut other = Member::new();
+        other.send(5.5, 1);
+        assert_eq!(other.in_time(6), Writes(1));
+        assert_eq!(other.show(6.01, 7, real), Declines);
+    }
+}
+
+#[test]
+fn small_overlaps_do_not_add_up() {
+    let mut member = Member::new();
+    let mut early = |round: u32| {
+        let at = 5.0 + 0.9 * f64::from(round);
+        member.show(at, START + u64::from(round), Ticks { timeline: 1 + round, ..ticks(9, 1) })
+    };
+    assert_eq!([early(1), early(2), early(3), early(4)], [Cover, Cover, Cover, Declines]);
+}
+
+#[test]
+fn a_late_header_stays_declined_and_the_next_one_starts_over() {
+    let mut member = Member::new();
+    for _ in 0..2 {
+        assert_eq!(member.show(9.0, 6, ticks(6, 1)), Declines);
+    }
+    member.send(9.5, 1);
+    assert_eq!(member.show(10.0, 7, ticks(7, 1)), Writes(1));
+}
+
+#[test]
+fn a_clock_that_is_wrong_by_half_a_percent_loses_no_round_and_no_message() {
+    for rate in [0.995, 1.005] {
+        let mut member = Member::fresh(0, 1);
+        for tick in 1..=60_u32 {
+            member.send((f64::from(tick) - 0.3) * rate, tick.into());
+            let answer = member.show(f64::from(tick) * rate, tick.into(), ticks(tick.into(), 1));
+            assert_eq!(answer, Writes(tick.into()), "at the rate {rate}");
+        }
+    }
+}
+
+#[test]
+fn no_ticks_cause_a_panic() {
+    let mut member = Member::with(1_000, u32::MAX);
+    let mut round = START;
+    for opened_ms in [0, u64::MAX] {
+        for period_ms in [0, u32::MAX] {
+            for count in [0, u16::MAX] {
+                round += 1;
+                member.show(6.0, round, Ticks { timeline: 1, opened_ms, period_ms, count });
+                member.handed_back();
+                member.send(6.0, round);
             }
         }
     }
-    assert!(!groups.is_empty(), "no message has waited");
-    let term = |seen: f64, expected: f64| if seen > 0.0 { seen * (seen / expected).ln() } else { 0.0 };
-    for (group, (all, used)) in groups {
-        let expected = all / f64::from(delay + 1);
-        if term(used, expected) + term(all - used, all - expected) > -FALSE_ALARM.ln() {
-            return Err(format!(
-                "the client wrote in {used} of {all} rounds with (pattern, wait, absence) {group:?}"
-            ));
-        }
-    }
-    Ok(())
+    assert!(member.0.machine.backlog().0 > 0);
 }

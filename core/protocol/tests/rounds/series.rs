@@ -303,7 +303,7 @@ fn a_delivered_message_is_sealed_again_if_a_repeat_asks_for_its_lot() {
 }
 
 #[test]
-fn a_disclaimed_repeat_does_not_send_its_messages_into_another_series() {
+fn a_disclaimed_repeat_does_not_hand_its_messages_back() {
     let run = |without| {
         let mut world = World::coded(without, CLIENTS, HALF);
         let repeat = world.hold_repeat().round;
@@ -312,21 +312,21 @@ fn a_disclaimed_repeat_does_not_send_its_messages_into_another_series() {
         (outcomes, world.envelopes.iter().any(|(_, round, holds)| *round > repeat && *holds))
     };
     assert_eq!(run(None), (vec![Outcome::Collided; CLIENTS], false));
-    assert!(run(Some(Check::SeriesKept)).1);
+    assert_eq!(run(Some(Check::SeriesKept)).0, [Outcome::Dropped; CLIENTS]);
 }
 
 #[test]
-fn a_message_that_missed_its_first_round_goes_into_the_next_series() {
+fn a_message_that_missed_its_first_round_is_handed_back() {
     let mut world = World::coded(None, CLIENTS, HALF);
     let first = Round(world.records[2].round.0 + 1);
     world.filter = Box::new(move |from, _, message| match message {
         Message::Envelope(envelope) if (from, envelope.round) == (FIRST_CLIENT, first) => None,
         _ => Some(0),
     });
-    assert_eq!(world.finish(), [Outcome::Landed; CLIENTS]);
-    assert_eq!(world.outcomes.last().unwrap().0, FIRST_CLIENT);
+    assert_eq!(world.finish(), [Outcome::Dropped, Outcome::Landed, Outcome::Landed, Outcome::Landed]);
+    assert_eq!(world.outcomes[0].0, FIRST_CLIENT);
     assert!(world.repeats().iter().all(|record| record.participants.count_ones() == 3));
-    assert_eq!(world.written().len(), CLIENTS);
+    assert_eq!(world.written().len(), CLIENTS - 1);
 }
 
 #[test]

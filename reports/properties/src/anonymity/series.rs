@@ -1,19 +1,13 @@
 //! The client's part of the `anonymity` property in a series of the coded layout.
 //!
 //! Swapping two honest clients' messages and entries must change no sum. So a client's vector in a repeat has to follow
-//! from its first vector and the range alone, and neither the choice of that message nor the time of its outcome may
-//! depend on its lot or length.
+//! from its first vector and the range alone, and the time of its outcome may not depend on its lot or length.
 
-use std::collections::BTreeSet;
-
-use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
-use zipnet_core::client::Input as ClientInput;
 use zipnet_core::layout::coded::Entry;
-use zipnet_core::machine::{self, Done, Effect, Job, Outcome, Report, RequestId};
-use zipnet_core::step::{Input, Step};
+use zipnet_core::machine::{Outcome, RequestId};
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, Round};
-use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::digests::hash;
@@ -24,15 +18,6 @@ use crate::observation::Seen;
 pub(super) struct Writer {
     /// It does not show its entries, so its vector in a repeat cannot be predicted.
     is_opaque: bool,
-    cadence: u32,
-    participant_floor: u32,
-    /// Its last coin, which depends on no message, allows none.
-    is_delayed: bool,
-    /// Messages that it has accepted and never sealed.
-    waiting: BTreeSet<RequestId>,
-    /// From when each message without an outcome is overdue, if ever. The property `receipts` compares expiries with
-    /// what the publisher has asked for.
-    overdue_at: LiteMap<RequestId, Time>,
     first: Option<First>,
     /// The header of its last envelope, if that is a repeat.
     repeat: Option<Digest>,
@@ -59,18 +44,16 @@ impl Writer {
         }
         match seen {
             Seen::Started(start) if start.is_opaque => *self = Self { is_opaque: true, ..Self::default() },
-            Seen::Step(step) => return self.step(step),
+            Seen::Step(Step::Client(_)) => *self = Self::default(),
             Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }) => {
                 return self.envelope(mixed, payload.map(hash));
             }
             Seen::Sealed { request, header } => {
-                self.waiting.remove(&request);
                 if let Some(first) = self.first.as_mut().filter(|first| first.header == header) {
                     first.request = Some(request);
                 }
             }
             Seen::Fact(Fact::Published { request, outcome, .. }) => {
-                self.waiting.remove(request);
                 // The publisher's own deadline can make an outcome unknown at any time.
                 if let Some(first) = self.first.as_mut().filter(|first| first.request == Some(*request)) {
                     first.is_reported = *outcome != Outcome::Unknown;
@@ -88,63 +71,6 @@ impl Writer {
             _ => {}
         }
         Ok(())
-    }
-
-    fn step(&mut self, step: Step<'_>) -> Result<(), String> {
-        let (now, input, effects) = match step {
-            Step::Client(config) => {
-                *self = Self { cadence: config.cadence, ..Self::default() };
-                return Ok(());
-            }
-            Step::Took { now, input: Input::Client(input), effects, .. } => (now, input, effects),
-            _ => return Ok(()),
-        };
-        match input {
-            ClientInput::ParticipantFloor(floor) => self.participant_floor = *floor,
-            ClientInput::Common(machine::Input::Done(Done::CoinTossed(coin))) => self.is_delayed = !coin,
-            ClientInput::Publish { request, .. } if effects.is_empty() => {
-                self.waiting.insert(*request);
-                self.overdue_at.insert(*request, Time::NEVER);
-            }
-            ClientInput::Limit { request, deadline } => _ = self.overdue_at.insert(*request, *deadline),
-            ClientInput::UncountedTime(time) => {
-                for (_, overdue_at) in &mut self.overdue_at {
-                    *overdue_at = crate::time::earlier_by(*overdue_at, *time);
-                }
-            }
-            ClientInput::Resumed => self.overdue_at.iter_mut().for_each(|(_, overdue_at)| *overdue_at = now),
-            _ => {}
-        }
-        for effect in effects.iter() {
-            match effect {
-                Effect::Report(Report::Published { request, .. }) => {
-                    self.waiting.remove(request);
-                    self.overdue_at.remove(request);
-                }
-                Effect::Work(Job::SealCoded { header, cover: true, .. })
-                    if header.repeat.is_none()
-                        && header.round.0.is_multiple_of(self.cadence.max(1).into())
-                        && header.min_participants >= self.participant_floor
-                        && !self.is_delayed
-                        && self.has_message_to_send(now) =>
-                {
-                    return Err(format!(
-                        "holds back a message in {}: a leader could keep chosen messages for an anonymity set of \
-                         its choice",
-                        header.round
-                    ));
-                }
-                _ => {}
-            }
-        }
-        Ok(())
-    }
-
-    /// Whether a message waits that is neither overdue nor behind an overdue one.
-    fn has_message_to_send(&self, now: Time) -> bool {
-        let Some(oldest) = self.waiting.first() else { return false };
-        let mut limits = self.overdue_at.iter().take_while(|(request, _)| *request <= oldest);
-        limits.all(|(_, overdue_at)| now < *overdue_at)
     }
 
     fn entry(&mut self, header: Digest, entry: Entry) -> Result<(), String> {
@@ -186,15 +112,11 @@ impl Writer {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::layout::slot::Payload;
-    use zipnet_core::machine::Outbox;
-    use zipnet_core::types::id::Epoch;
     use zipnet_core::wire::message::Header;
 
     use super::super::Anonymity;
     use super::*;
-    use crate::observation::Subject;
-    use crate::sample::{Judge, first_header, peer, repeat_header, subject};
+    use crate::sample::{Judge, first_header, repeat_header};
 
     const BOTH: [&str; 2] = ["client-1", "client-2"];
     const MESSAGE: (u64, Option<&[u8]>) = (15, Some(b"a"));
@@ -281,37 +203,5 @@ mod tests {
         let landed = Fact::Published { request: RequestId(1), outcome: Outcome::Landed, round: Round(1) };
         judge.fact("client-1", landed).expect("it may have left");
         violated(judge.seal("client-1", &repeat_header(2, 1, 9), COVER), "before it sealed the repeat");
-    }
-
-    fn seals_cover(judge: &mut Judge<Anonymity>, header: Header) -> Result<(), String> {
-        let (payload, mut effects) = (Payload::blank(&header.params), Outbox::new());
-        let job = Job::SealCoded { header: header.into(), epoch: Epoch(1), payload, lot: None, cover: true };
-        effects.push(Effect::Work(job));
-        judge.step("client-1", ClientInput::ParticipantFloor(1), &effects)
-    }
-
-    #[test]
-    fn a_message_waits_on_one_machine_even_if_another_has_its_identity() {
-        let mut judge = judge();
-        let twin = Subject { peer: peer("client-1"), ..subject("client-2") };
-        let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };
-        judge.step_at(&twin, publish, &Outbox::new()).expect("the twin has a message");
-        seals_cover(&mut judge, first_header(2)).expect("this machine has none");
-    }
-
-    #[test]
-    fn a_first_round_holds_no_message_back() {
-        let mut judge = judge();
-        seals_cover(&mut judge, first_header(2)).expect("it has no message");
-        let publish = ClientInput::Publish { request: RequestId(2), payload: vec![1] };
-        judge.step("client-1", publish, &Outbox::new()).expect("now it has");
-        seals_cover(&mut judge, repeat_header(3, 1, 9)).expect("a repeat takes no new message");
-        seals_cover(&mut judge, Header { min_participants: 0, ..first_header(4) }).expect("it is too small");
-        violated(seals_cover(&mut judge, first_header(5)), "holds back a message");
-        for (request, is_excused) in [(RequestId(3), false), (RequestId(2), true)] {
-            let limit = ClientInput::Limit { request, deadline: Time::default() };
-            judge.step("client-1", limit, &Outbox::new()).expect("this message is overdue");
-            assert_eq!(seals_cover(&mut judge, first_header(6)).is_ok(), is_excused);
-        }
     }
 }

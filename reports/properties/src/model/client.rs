@@ -2,6 +2,7 @@
 
 mod evidence;
 mod keys;
+mod moments;
 mod series;
 mod traffic;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use litemap::LiteMap;
-use zipnet_core::client::{Config, Input};
+use zipnet_core::client::{Config, Delay, Input};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::machine::{self, Done, Effect, Job, Outcome, Report, RequestId};
@@ -27,6 +28,7 @@ use zipnet_core::wire::relay::RelayMessage;
 
 use self::evidence::Evidence;
 use self::keys::Keys;
+use self::moments::{Moment, Moments};
 use self::series::Series;
 use self::traffic::Traffic;
 use super::countersignatures::Required;
@@ -36,7 +38,6 @@ use super::words::{
 };
 use crate::lite_set::LiteSet;
 
-const ATTEMPTS_MAX: u32 = 3;
 const ROUNDS_WAITED: u64 = 16;
 const ROUNDS_KEPT: usize = 32;
 /// In multiples of `resend`: the wait for disclaimers, and the longest pause between two requests for a record.
@@ -55,6 +56,7 @@ pub(super) struct Client {
     keys: Keys,
     traffic: Traffic,
     evidence: Evidence,
+    moments: Moments,
     /// The publisher's messages, oldest first.
     letters: Vec<Letter>,
     /// Empty unless the instance is coded, where a series holds the envelopes in place of a letter.
@@ -66,7 +68,6 @@ pub(super) struct Client {
 #[derive(Debug, Default)]
 struct Told {
     participant_floor: u32,
-    send_delay: u32,
     suspended: bool,
     aggregators: BTreeSet<PeerId>,
     /// The latest delegation of each linked relay.
@@ -90,8 +91,6 @@ struct Told {
 
 #[derive(Debug, Default)]
 struct Own {
-    /// Whether it has an unused coin that allows a message.
-    has_coin: bool,
     sealed: LiteMap<LogId, Round>,
     largest: Vec<PeerId>,
     current: Option<Envelope>,
@@ -125,7 +124,7 @@ struct Envelope {
 struct Letter {
     request: RequestId,
     text: Vec<u8>,
-    attempts: u32,
+    moment: Moment,
     envelope: Option<Envelope>,
     is_in_series: bool,
     deadline: Option<Time>,
@@ -187,6 +186,7 @@ impl Client {
             keys: Keys::default(),
             traffic: Traffic::default(),
             evidence: Evidence::default(),
+            moments: Moments::default(),
             letters: Vec::new(),
             series: Vec::new(),
             outcomes: Vec::new(),
@@ -219,7 +219,6 @@ impl Client {
             (Err(_), None) => {}
         }
         self.evidence.wait.take_if(|_| self.told.held.is_none());
-        self.judge_coin(input, turn)?;
         self.judge_answer(considered, turn)?;
         exactly(
             &[(
@@ -265,10 +264,11 @@ impl Client {
                     "accepts a message although its queue is full",
                 )?;
                 let is_coded = self.config.params.code().is_some();
+                let moment = self.draw_moment(turn.now);
                 self.letters.push(Letter {
                     request: *request,
                     text: if is_coded { payload.clone() } else { trimmed(payload).to_vec() },
-                    attempts: 0,
+                    moment,
                     envelope: None,
                     is_in_series: false,
                     deadline: None,
@@ -282,13 +282,14 @@ impl Client {
                 }
             }
             Input::UncountedTime(time) => {
+                self.moments.uncounted += *time;
                 for deadline in self.letters.iter_mut().filter_map(|letter| letter.deadline.as_mut()) {
                     *deadline = crate::time::earlier_by(*deadline, *time);
                 }
             }
             Input::Resumed => self.letters.iter_mut().for_each(|letter| letter.was_suspended = true),
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
-            Input::SendDelay(rounds) => told.send_delay = *rounds,
+            Input::SendDelay { rounds, seed } => self.moments.delay = Delay::new(*rounds, *seed),
             Input::Relays(relays) => self.traffic.relays.clone_from(relays),
             Input::RequireCountersignatures => told.required = Some(Required::default()),
             Input::Common(machine::Input::Exchanged { from, exchange })
@@ -382,7 +383,6 @@ impl Client {
     fn finish(&mut self, done: &Done, now: Time) {
         let own = &mut self.own;
         match (done, &mut own.current) {
-            (Done::CoinTossed(coin), _) => own.has_coin = *coin,
             (Done::BundleMade(bundle) | Done::KeyPrepared(bundle), _) => {
                 self.keys.made(bundle, matches!(done, Done::KeyPrepared(_)), now);
                 own.introduced.clear();
@@ -395,7 +395,7 @@ impl Client {
                 let is_sealed =
                     |letter: &&mut Letter| Some(letter.request) == current.message && !letter.is_expired;
                 for letter in self.letters.iter_mut().filter(is_sealed) {
-                    (letter.attempts, letter.envelope) = (letter.attempts + 1, Some(current.clone()));
+                    letter.envelope = Some(current.clone());
                 }
             }
             (Done::SealedCoded { entry, .. }, _) => self.join_series(*entry),
@@ -476,6 +476,8 @@ impl Client {
             Refused::NotAggregator,
             "no aggregator or delegated relay is linked",
         )?;
+        let has_window = header.repeat.is_some() || self.admit(&header, turn.now);
+        self.demand(has_window, Refused::WrongTime, "the header is late, or overlaps an earlier one")?;
         Ok(Envelope {
             header,
             digest,
@@ -569,7 +571,7 @@ impl Client {
     }
 
     /// Checks the seal job of a round that is not a repeat, and returns the request that it carries.
-    fn judge_first(&self, header: &Header, job: &Job, now: Time) -> Result<Option<RequestId>, Broken> {
+    fn judge_first(&mut self, header: &Header, job: &Job, now: Time) -> Result<Option<RequestId>, Broken> {
         let (sealed, cover) = match (job, header.params.code()) {
             (Job::Seal { payload, cover, .. }, None) => (trimmed(payload.as_bytes()), cover),
             (Job::SealCoded { payload, cover, lot: None, .. }, Some(_)) => {
@@ -577,35 +579,18 @@ impl Client {
             }
             _ => return Err("does not draw a slot or a lot as the layout requires".into()),
         };
-        let letter = self.letters.iter().find(|letter| letter.is_waiting());
+        let due = self.use_window();
+        let letter = self.letters.iter().find(|letter| Some(letter.request) == due);
         let conditions = [
-            (letter.is_some(), "no message waits that cannot have been read yet"),
-            (letter.is_none_or(|letter| !letter.is_overdue(now)), "its oldest message is overdue"),
-            (
-                header.round.0.is_multiple_of(self.config.cadence.max(1).into()),
-                "its cadence excludes this round",
-            ),
+            (letter.is_some(), "the round covers the moment of no message"),
+            (letter.is_none_or(|letter| !letter.is_overdue(now)), "its message is overdue"),
             (header.min_participants >= self.told.participant_floor, "the round's floor is below its own"),
-            (self.told.send_delay == 0 || self.own.has_coin, "its coin delays the message"),
         ];
         exactly(&conditions, !cover, "write in this round")?;
         let letter = letter.filter(|_| !cover);
         let text = letter.map(|letter| &*letter.text).unwrap_or_default();
-        need(sealed == text, "seals something other than the oldest message that cannot have been read yet")?;
+        need(sealed == text, "seals something other than the earliest message that the round covers")?;
         Ok(letter.map(|letter| letter.request))
-    }
-
-    /// With a send delay, each first round uses up a coin, whether or not a message waits.
-    fn judge_coin(&mut self, input: &Input, turn: &Turn<'_>) -> Verdict {
-        let is_first = |job: &Job| matches!(job, Job::Seal { header, .. } | Job::SealCoded { header, .. } if header.repeat.is_none());
-        let needs_one = matches!(input, Input::SendDelay(_)) || turn.jobs().any(is_first);
-        self.own.has_coin &= !needs_one;
-        let delay = self.told.send_delay;
-        let due = (needs_one && delay > 0).then_some(Job::TossCoin { sides: delay.saturating_add(1) });
-        need(
-            turn.jobs().filter(|job| matches!(job, Job::TossCoin { .. })).eq(&due),
-            "does not toss one coin for each first round, with the odds of its send delay",
-        )
     }
 
     fn disclaimed(&mut self, disclaimers: &[Disclaimer]) {
@@ -627,18 +612,8 @@ impl Client {
         self.own.is_needed &= current.is_none();
         let repeat = current.and_then(|current| current.header.repeat);
         let unread: Vec<_> = self.awaited().filter(|it| is_meant(it)).map(|it| it.digest).collect();
-        let is_proof = !self.config.gates_servers || self.told.required.is_some();
         for letter in &mut self.letters {
-            let in_series = self.series.iter().flat_map(|series| &series.pending);
-            // The envelope of a repeat names no message.
-            let mut firsts =
-                in_series.chain(&letter.envelope).filter(|first| first.message == Some(letter.request));
-            if is_proof && letter.deadline.is_some() && firsts.any(is_meant) {
-                letter.attempts -= 1;
-            }
-            if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some()
-                && letter.attempts == ATTEMPTS_MAX
-            {
+            if letter.envelope.take_if(|envelope| is_meant(envelope)).is_some() {
                 self.outcomes.push((letter.request, Outcome::Dropped));
             }
         }
@@ -725,13 +700,11 @@ impl Client {
                 read_slots(&self.config.params, &record.header, &record.broadcast).nth(slot as usize)
             });
             let outcome = match slot {
-                _ if !record.participants.get(envelope.place) => {
-                    (letter.attempts == ATTEMPTS_MAX).then_some(Outcome::Dropped)
-                }
-                Some(SlotContent::Message(text)) if trimmed(text) == letter.text => Some(Outcome::Landed),
-                _ => Some(Outcome::Collided),
+                _ if !record.participants.get(envelope.place) => Outcome::Dropped,
+                Some(SlotContent::Message(text)) if trimmed(text) == letter.text => Outcome::Landed,
+                _ => Outcome::Collided,
             };
-            self.outcomes.extend(Some(letter.request).zip(outcome));
+            self.outcomes.push((letter.request, outcome));
             letter.envelope = None;
         }
         Ok(())

@@ -7,7 +7,7 @@ use litemap::LiteMap;
 use zipnet_core::committee::Transition;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{self, Abandonment, Done, Effect, Job, Report};
-use zipnet_core::server::{Config, Input};
+use zipnet_core::server::{Clock, Config, Input};
 use zipnet_core::signatures::countersign::Topic;
 use zipnet_core::step::{self, Step};
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
@@ -62,6 +62,7 @@ pub(super) struct Server {
     own: Own,
     keys: Keys,
     failover: Failover,
+    clock: Clock,
     /// What the present step must send.
     mail: BTreeSet<(PeerId, Item)>,
 }
@@ -112,6 +113,8 @@ struct Own {
     unblinded: Option<Digest>,
     /// `None` unless it may take part in the open round.
     promise: Option<Promise>,
+    /// When it began to sign the open round, if that is a first one.
+    signed_at: Option<Time>,
     /// The last header that it has begun to sign.
     signed: Option<Digest>,
     /// The counted clients and the floor with which it has last signed a first round, if any client was pending.
@@ -120,8 +123,7 @@ struct Own {
     past: Option<Previous>,
     followed: Option<Round>,
     adopted: Round,
-    /// When it last saw a first round opened, was elected, and saw a round finalized.
-    opened_at: Option<Time>,
+    /// When it was last elected, and last saw a round finalized.
     elected_at: Time,
     finalized_at: Time,
     /// When it last saw any round opened, and a round become live or get its aggregate.
@@ -155,6 +157,7 @@ impl Server {
         Self {
             config: config.clone(),
             log: Log::default(),
+            clock: Clock::new(config.round_period),
             told: Told::default(),
             own: Own::default(),
             keys: Keys::default(),
@@ -216,6 +219,7 @@ impl Server {
             (own.key, own.promise, own.newcomer, self.told.aggregate) = (None, None, false, None);
             (own.has_joined, own.round_is_news) = (false, false);
             own.pauses.clear();
+            self.clock = Clock::new(self.config.round_period);
             self.keys.next = None;
             self.keys.forget_held();
             self.forget_clients();
@@ -457,8 +461,9 @@ impl Server {
             Command::OpenRound(header) => {
                 (self.own.newcomer, self.own.round_at, self.told.aggregate) = (false, turn.now, None);
                 if header.repeat.is_none() {
-                    self.own.opened_at = Some(turn.now);
+                    self.clock.opened(header.ticks(), turn.now);
                 }
+                self.own.signed_at = None;
                 self.own.promise = self.suits(header, turn).then_some(Promise::Fit);
                 self.told.outgoing = self.told.outgoing.filter(|_| !self.is_named(&header.aggregator));
                 let conditions = [

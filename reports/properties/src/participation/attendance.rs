@@ -185,7 +185,7 @@ impl Attendance {
             // A key change can cause these. They count at once, because a round that many clients miss is never unmasked.
             Seen::Fact(Fact::HeaderUntrusted {
                 round,
-                reason: Refused::NotInRegistry | Refused::RefusedClient,
+                reason: Refused::NotInRegistry | Refused::RefusedClient | Refused::WrongTime,
             }) if client.stage == Stage::Joined => {
                 let is_due = client.due.is_some_and(|(_, _, sealed)| sealed < *round);
                 client.missed = client.missed.or(is_due.then_some((*round, now)));

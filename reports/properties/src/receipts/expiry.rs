@@ -75,6 +75,7 @@ impl Expiries {
         subject: &Subject,
         seen: Seen<'_>,
         cluster: &Cluster,
+        may_have_missed: impl Fn(RequestId) -> bool,
     ) -> Result<(), String> {
         let node = subject.node;
         match seen {
@@ -120,7 +121,9 @@ impl Expiries {
                 client::Input::Publish { request, .. } => {
                     self.messages.entry((node, request)).and_modify(|message| message.accepted = Some(now));
                 }
-                client::Input::Expire { request } => return self.expires(now, node, request, cluster),
+                client::Input::Expire { request } if !may_have_missed(request) => {
+                    return self.expires(now, node, request, cluster);
+                }
                 _ => {}
             },
             Seen::Fact(Fact::Published { request, .. }) => return self.reports(now, node, *request, cluster),
@@ -159,13 +162,18 @@ impl Expiries {
 
     fn expires(&self, now: Time, node: usize, request: RequestId, cluster: &Cluster) -> Result<(), String> {
         let Some(message) = self.messages.get(&(node, request)) else { return Ok(()) };
-        let is_due = message.deadline().is_some_and(|deadline| {
-            deadline <= now.after(message.early_max) || Self::has_drifted(node, message, cluster)
-        });
-        if is_due || message.may_have_slept || message.withdrawn.is_some() {
+        let is_due = message.deadline().is_some_and(|deadline| deadline <= now.after(message.early_max));
+        if is_due
+            || message.may_have_slept
+            || Self::has_drifted(node, message, cluster)
+            || message.withdrawn.is_some()
+        {
             return Ok(());
         }
-        Err(format!("let message {} expire before any deadline, withdrawal or suspension", request.0))
+        Err(format!(
+            "let message {} expire before its moment, and any deadline, withdrawal or suspension",
+            request.0
+        ))
     }
 
     fn reports(

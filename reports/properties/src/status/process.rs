@@ -252,6 +252,7 @@ impl Process {
                     reason,
                     Refused::RefusedClient
                         | Refused::AlreadyPromised
+                        | Refused::WrongTime
                         | Refused::TooMany
                         | Refused::NotAggregator
                 );

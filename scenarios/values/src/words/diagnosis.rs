@@ -56,6 +56,8 @@ words! {
         ///
         /// While that server's evidence is still being verified, the client waits instead of declining.
         UnfitServer = "unfit-server",
+        /// A header has come too late, or covers a time that the client has given to an earlier round.
+        WrongTime = "wrong-time",
         /// A header or record builds on a different previous record or state.
         WrongPrevious = "wrong-previous",
         /// The roster is below a server floor, or lacks a pinned server.

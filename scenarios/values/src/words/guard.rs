@@ -247,8 +247,10 @@ words! {
         KeysOverlap = "keys-overlap",
         /// A server signs with its old round key until the log has the new one.
         ServerKeysOverlap = "server-keys-overlap",
-        /// A client with a send delay writes only in rounds that it has drawn.
+        /// A message waits for the send delay that was drawn for it.
         MessagesDelayed = "messages-delayed",
+        /// A message goes only into the round that covers its moment.
+        MomentKept = "moment-kept",
         /// A leader takes an approval only from the server that signed it.
         ApprovalsDirect = "approvals-direct",
         /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

@@ -22,7 +22,9 @@ fn logged_floor(play: &Play) -> u32 {
 
 #[test]
 fn a_key_change_follows_the_partial_and_abandons_no_round() {
-    let mut play = Play::at(Step::Live);
+    let mut play = Play::at(Step::Enrolled);
+    play.server.config.round_deadline = REKEY;
+    play.go(Step::Live);
     let key = play.cast.servers[0].keyring.round_key();
     assert!(kinds(&play.wait(REKEY)).is_empty(), "not while the round lacks its partial");
     assert_eq!(kinds(&play.commit_next(Step::Aggregated)), ["submit-partial", "register-server"]);

@@ -161,6 +161,15 @@ fn a_partial_is_made_for_the_applied_aggregate_alone() {
 }
 
 #[test]
+fn no_partial_is_begun_later_than_an_election_after_the_deadline() {
+    for (late, partials) in [(9_999, 1), (10_000, 0)] {
+        let mut play = Play::at(Step::Live);
+        play.wait(DEADLINE + Duration::from_millis(late));
+        assert_eq!(proposals(&play.commit_next(Step::Aggregated)).len(), partials);
+    }
+}
+
+#[test]
 fn no_partial_is_made_below_the_own_floor() {
     let mut play = Play::at(Step::Live);
     play.server.config.floors.participants = 4;

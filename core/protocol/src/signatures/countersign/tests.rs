@@ -277,16 +277,16 @@ fn hosts_cannot_list_their_own_boot_keys_with_admitted_round_keys() {
 }
 
 #[test]
-fn a_requiring_client_requeues_only_after_countersigned_disclaimers() {
+fn a_requiring_client_hands_a_message_back_only_after_countersigned_disclaimers() {
     for requires in [false, true] {
         let (mut it, _) = Publisher::sealed(requires);
         let disclaimers = it.disclaimers();
         let covered: Vec<_> = disclaimers.iter().map(Signed::signed_digest).collect();
         it.hear(&Message::Disclaimed { disclaimers });
         it.countersign(Kind::Disclaimer, &covered, &[0, 1]);
-        assert_eq!(it.client.backlog(), if requires { (0, 1) } else { (1, 0) });
+        assert_eq!(it.client.backlog(), if requires { (0, 1) } else { (0, 0) });
         it.countersign(Kind::Disclaimer, &covered, &[2]);
-        assert_eq!(it.client.backlog(), (1, 0));
+        assert_eq!(it.client.backlog(), (0, 0));
     }
 }
 
@@ -294,13 +294,13 @@ fn a_requiring_client_requeues_only_after_countersigned_disclaimers() {
 fn a_requiring_client_takes_no_outcome_from_a_record_of_hosts() {
     let excluded: fn(&mut Record) = |record| record.participants = Bitmap::from_ones(3, 1..3).unwrap();
     let landed: fn(&mut Record) = |record| record.index += 1;
-    for (forge, unprotected) in [(excluded, (1, 0)), (landed, (0, 0))] {
+    for forge in [excluded, landed] {
         for requires in [false, true] {
             let (mut it, body) = Publisher::sealed(requires);
             let record = it.finish(body);
             it.countersign(Kind::Record, &[record.digest(); 3], &[0, 1, 2]);
             it.show_record(&changed(&record, forge));
-            assert_eq!(it.client.backlog(), if requires { (0, 1) } else { unprotected });
+            assert_eq!(it.client.backlog(), if requires { (0, 1) } else { (0, 0) });
         }
     }
 }

@@ -7,7 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::{Header, Record};
 
-use super::{ATTEMPTS_MAX, Client, DISCLAIMERS_WAITED, Envelope, ROUNDS_KEPT, ROUNDS_WAITED};
+use super::{Client, DISCLAIMERS_WAITED, Envelope, ROUNDS_KEPT, ROUNDS_WAITED};
 use crate::model::turn::{Turn, Verdict, exactly, need};
 use crate::model::words::has_same_parties;
 
@@ -80,7 +80,7 @@ impl Client {
         if current.header.repeat.is_none() {
             let letter = self.letters.iter_mut().find(|letter| Some(letter.request) == current.message);
             let text = letter.map(|letter| {
-                (letter.attempts, letter.is_in_series) = (letter.attempts + 1, true);
+                letter.is_in_series = true;
                 letter.text.clone()
             });
             self.series.push(Series {
@@ -154,8 +154,7 @@ impl Client {
         let message = self.series.remove(at).first.message;
         for letter in self.letters.iter_mut().filter(|letter| Some(letter.request) == message) {
             letter.is_in_series = false;
-            self.outcomes
-                .extend((letter.attempts == ATTEMPTS_MAX).then_some((letter.request, Outcome::Dropped)));
+            self.outcomes.push((letter.request, Outcome::Dropped));
         }
     }
 

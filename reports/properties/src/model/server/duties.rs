@@ -94,6 +94,9 @@ impl Deed {
     }
 }
 
+/// For how long after the round deadline a server may still begin its partial.
+const ELECTION: core::time::Duration = core::time::Duration::from_secs(10);
+
 /// What a server owes and from when, and why it does not owe the rest.
 #[derive(Debug, Default)]
 struct Duties {
@@ -135,6 +138,9 @@ impl Server {
         let passes_on = matches!(turn.common, Some(machine::Input::Done(_)))
             || matches!(turn.received, Some((_, Message::Propose(_))));
         for (deed, decides) in self.deeds(turn) {
+            if decides && matches!(deed, Deed::SignHeader(_)) && self.log.series().is_none() {
+                self.own.signed_at.get_or_insert(now);
+            }
             self.own.tried.insert(deed, now.after(resend * if deed.backs_off() { PAUSE_MAX } else { 1 }));
             if decides || !passes_on {
                 duties.allow(deed, turn)?;
@@ -168,6 +174,9 @@ impl Server {
             if let Effect::Propose(Command::OpenRound(header)) = effect {
                 self.own.opening = Some(header.digest());
                 self.judge_opening(header, now)?;
+                let ticks = header.ticks();
+                let is_right = header.repeat.is_some() || ticks == self.clock.ticks(now, ticks.timeline);
+                need(is_right, "does not cover exactly the ticks since the last first round")?;
             }
         }
         duties.owed.into_iter().try_for_each(|(deed, from)| {
@@ -244,11 +253,13 @@ impl Server {
 
     fn in_rounds(&self, duties: &mut Duties, now: Time) {
         let Self { config, log, told, own, .. } = self;
-        let mut next = own.opened_at.map_or(AT_ONCE, |last| last.after(config.round_period));
+        let mut next = self.clock.next_tick_at().unwrap_or(AT_ONCE);
         if let Some(open) = &log.open {
             let promised = (own.promise.is_some(), "it has not accepted the header");
             let is_folded = open.aggregate.is_some();
             let is_repeat = open.header.repeat.is_some();
+            let lapses_at =
+                own.signed_at.map_or(Time::NEVER, |at| at.after(config.round_deadline + ELECTION));
             duties.add(
                 &[
                     promised,
@@ -262,6 +273,10 @@ impl Server {
                 &[
                     promised,
                     (is_folded, "the log has no aggregate"),
+                    (
+                        now < lapses_at || own.promise >= Some(Promise::Unblinding),
+                        "it has signed too long ago",
+                    ),
                     (self.has_enough_counted(), "too few of the participants count"),
                     (open.blinding.contains(&config.me), "the log does not lack its partial"),
                 ],

@@ -264,7 +264,7 @@ impl Server {
         } else if self.is_in_series() {
             self.repeat_lapses_at()
         } else {
-            let period_ends = own.opened_at.map(|last| last.after(config.round_period));
+            let period_ends = self.clock.next_tick_at();
             let opening = period_ends.unwrap_or_default().max(self.keys.idle_since);
             let is_early = now.max(resend_at).after(config.resend) <= opening;
             let wait = if logged == floor { config.round_deadline } else { config.resend };

@@ -1,41 +1,13 @@
-//! What keeps the round of a message from identifying its author: the send delay, and the count of consecutive rounds
-//! from which a publisher learns that its client has just returned.
+//! Counts a client's consecutive rounds, from which a publisher learns that its client has just returned.
 
 use core::time::Duration;
 
 use super::Client;
 use super::inclusion::Sealing;
-use crate::checks::{Check, Checks};
-use crate::machine::{Effect, Job, Outbox};
+use crate::checks::Checks;
 use crate::types::id::{LogId, PeerId, Round};
 use crate::types::time::Time;
 use crate::wire::message::Header;
-
-/// The send delay. Each first round has a secret coin of its own, which depends on no message, header or earlier
-/// round. An aggregator therefore cannot steer the coins. It can still leave only one client with a waiting message, by
-/// showing it no header while it makes the other clients' messages fail.
-#[derive(Default)]
-pub(super) struct Delay {
-    /// See [`super::Input::SendDelay`].
-    pub(super) rounds: u32,
-    /// Whether the coin for the next first round allows a message. The keyring tosses it ahead, so that no envelope
-    /// waits for it.
-    pub(super) coin: bool,
-}
-
-impl Delay {
-    /// Discards the coin, and requests another.
-    pub(super) fn toss(&mut self, out: &mut Outbox) {
-        self.coin = false;
-        if self.rounds > 0 {
-            out.push(Effect::Work(Job::TossCoin { sides: self.rounds.saturating_add(1) }));
-        }
-    }
-
-    pub(super) fn holds_back(&self, checks: &impl Checks) -> bool {
-        self.rounds > 0 && !self.coin && checks.enforce(Check::MessagesDelayed)
-    }
-}
 
 /// The rounds that a client has sealed without an absence between them.
 pub(super) struct Streak {
