@@ -34,9 +34,9 @@ impl Format<'static> {
     }
 }
 
-/// The protocol between two nodes as a whole. It is not sent: release d345382 (version 1) sends the same frame, wire
-/// and machine versions as later releases, but cannot talk to them.
-pub const LINK: Format<'static> = Format::new("link", 2);
+/// The protocol between two nodes as a whole, which the ALPN id of a link names. In version 3, a first header says
+/// which time it covers.
+pub const LINK: Format<'static> = Format::new("link", 3);
 /// Hellos and other frames about a connection.
 pub const FRAME: Format<'static> = Format::new("frame", 1);
 /// Gossip datagrams.

@@ -433,7 +433,7 @@ impl<H: Host> Endpoint<H> {
             match driver.next_effect(self) {
                 Some(Effect::Send { to, bytes }) => self.send_message(&to, bytes, &mut last_forms),
                 Some(Effect::Exchange { to, exchange }) => {
-                    self.links.send_on_v2(&to, &Frame::Exchange((*exchange).clone()))
+                    self.links.send_frame(&to, &Frame::Exchange((*exchange).clone()))
                 }
                 Some(Effect::Work(job)) => done.extend(self.work(job)),
                 Some(Effect::Report(report)) => {

@@ -409,7 +409,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
         if role != Role::Server {
             self.shortage.greet(node, &peer);
             if let Some(history) = &mut self.history {
-                node.links.send_on_v2(&peer, &Frame::ArchiveOffered);
+                node.links.send_frame(&peer, &Frame::ArchiveOffered);
                 history.filling.linked(peer, node.host.now());
             }
         }

@@ -9,7 +9,7 @@ use zipnet_link::connection::download::Chunk;
 
 use crate::consensus::codec;
 use crate::frame::Frame;
-use crate::world::{Channel, LinkVersion};
+use crate::world::Channel;
 
 /// The kind of all datagrams.
 pub const GOSSIP: &str = "gossip";
@@ -64,9 +64,7 @@ fn distinction(channel: Channel, message: &[u8]) -> [u8; 2] {
 #[must_use]
 pub fn name(channel: Channel, message: &[u8]) -> &'static str {
     let name = match channel {
-        Channel::Control => {
-            Frame::decode_on(LinkVersion::V2, message).ok().flatten().map(|frame| frame.name())
-        }
+        Channel::Control => Frame::decode_known(message).ok().flatten().map(|frame| frame.name()),
         Channel::Bulk if Chunk::is_marked(message) => Some("chunk"),
         Channel::Consensus | Channel::Bulk => codec::decode_frame(message).ok().map(|frame| frame.name()),
         // The content decides the form of a record, and must not decide its delay.

@@ -242,7 +242,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<W, C> {
     fn linked(&mut self, node: &Node<W, C>, _: ConnectionId, peer: PeerId, role: Role) {
         if role == Role::Client {
             self.shortage.greet(node, &peer);
-            node.links.send_on_v2(&peer, &Frame::ArchiveOffered);
+            node.links.send_frame(&peer, &Frame::ArchiveOffered);
         }
     }
 

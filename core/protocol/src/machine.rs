@@ -109,7 +109,7 @@ pub enum Effect {
         /// The message, encoded by [`crate::wire`].
         bytes: Arc<[u8]>,
     },
-    /// Like [`Effect::Send`], but also lost if the link's version is `zipnet/1`.
+    /// Like [`Effect::Send`], for what travels as a frame of the link.
     Exchange {
         /// The receiver.
         to: PeerId,

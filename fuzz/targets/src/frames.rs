@@ -13,7 +13,7 @@ use zipnet_core::types::time::Time;
 use zipnet_node::admit::{Own, Present, judge_hello};
 use zipnet_node::frame::{Farewell, Frame, Refusal};
 use zipnet_node::gossip::book::{DIGEST_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source};
-use zipnet_node::world::{Address, LinkVersion};
+use zipnet_node::world::Address;
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};
@@ -25,8 +25,8 @@ const EXPORTER: [u8; 32] = [7; 32];
 
 /// Asserts that an accepted frame is canonical, and that any hello can be validated without a panic.
 pub(crate) fn frame(bytes: &[u8]) -> Verdict {
-    if let Ok(Some(known)) = bounded(bytes, || Frame::decode_on(LinkVersion::V2, bytes)) {
-        assert!(bytes.starts_with(&known.encode()), "zipnet/2 skips more than trailing bytes of {known:?}");
+    if let Ok(Some(known)) = bounded(bytes, || Frame::decode_known(bytes)) {
+        assert!(bytes.starts_with(&known.encode()), "a link skips more than trailing bytes of {known:?}");
     }
     let Ok(frame) = bounded(bytes, || Frame::decode(bytes)) else { return Verdict::Refused };
     assert_eq!(frame.encode(), bytes, "{frame:?} has two encodings");

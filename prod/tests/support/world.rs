@@ -17,7 +17,7 @@ use zipnet_node::event::{Event, Observer};
 use zipnet_node::frame::Frame;
 use zipnet_node::node::{self, Exit, Handle};
 use zipnet_node::slots::Origin;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion, World};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 use zipnet_world::runtime::Runtime;
 use zipnet_world::world::{RealWorld, Sink};
@@ -123,10 +123,6 @@ impl Connection for SeenConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.real.dialled()
-    }
-
-    fn version(&self) -> LinkVersion {
-        self.real.version()
     }
 
     /// The watch reads full messages.

@@ -9,7 +9,7 @@ use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::UniqueId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
 use zipnet_node::frame::FRAME_BYTES_MAX;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion, Violation};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, Violation};
 use zipnet_world::network::framing::{channel_byte, header};
 use zipnet_world::network::{Limits, QuicConnection, QuicLink};
 
@@ -79,15 +79,14 @@ async fn both_ends_authenticate_each_other_and_share_a_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connection_has_the_highest_version_that_both_ends_speak() {
-    let (node, _other, dialled, accepted) = connected().await;
-    assert_eq!([dialled.version(), accepted.version()], [LinkVersion::V2; 2]);
-    // Like release 8f9bb1c, these two offer only `zipnet/1`.
-    let _old = Stranger::dial("old", Shows::Key, node.local_address().unwrap()).await.unwrap();
-    let accepted = soon("the old client", node.accept()).await.unwrap();
-    let (_old, address) = stranger::server("old server", Shows::Key);
-    let dialled = soon("the old server", node.dial(&Address(address.to_string()))).await.unwrap();
-    assert_eq!([dialled.version(), accepted.version()], [LinkVersion::V1; 2]);
+async fn a_dial_of_an_earlier_release_names_the_cause() {
+    let (node, _other, _dialled, _accepted) = connected().await;
+    let (_old, address) = stranger::server("old server", Shows::KeyForAnotherProtocol);
+    let address = Address(address.to_string());
+
+    assert_eq!(soon("the old server", node.dial(&address)).await.err(), Some(LinkError::Unreachable));
+    let why = node.why_unreachable(&address).unwrap();
+    assert!(why.contains("it runs a release that cannot link with this one"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -224,11 +224,6 @@ impl Cluster {
     pub(crate) const fn once_byzantine(&self) -> &BTreeSet<PeerId> {
         &self.once_byzantine
     }
-
-    /// The servers that are or were Byzantine.
-    pub(crate) const fn once_byzantine_servers(&self) -> &BTreeSet<PeerId> {
-        &self.once_byzantine_servers
-    }
 }
 
 /// Who has a fault.

@@ -381,10 +381,8 @@ impl Checker for ReceiptsChecker {
 mod tests {
     use core::time::Duration;
 
-    use zipnet_core::client::Input;
     use zipnet_core::layout::params::RoundParams;
     use zipnet_core::layout::slot::write_slot;
-    use zipnet_core::machine::Outbox;
 
     use zipnet_core::layout::coded::Decoded;
 

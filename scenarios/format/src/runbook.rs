@@ -42,6 +42,7 @@ pub(crate) const RUNBOOKS: &[(&str, u32)] = &[
     ("procedures/rebuild-a-tdx-image", 3),
     ("procedures/replace-an-instance", 3),
     ("procedures/upgrade-the-binary", 3),
+    ("procedures/upgrade-with-a-restart", 3),
     ("procedures/diagnose-stalled-rounds", 3),
     ("procedures/handle-a-server-outage", 3),
     ("procedures/raise-the-participant-floor", 3),

@@ -8,7 +8,7 @@ use zipnet_core::wire;
 use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{Disclaimer, Header, Message, RosterServer};
 use zipnet_node::frame::Frame;
-use zipnet_node::world::{Channel, LinkVersion};
+use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
 /// A protocol message, ready to be sent.
@@ -18,7 +18,7 @@ pub(super) fn protocol(message: &Message) -> (Channel, Bytes) {
 
 /// The frame in a message of the control channel.
 pub(super) fn frame(message: &[u8]) -> Option<Frame> {
-    Frame::decode_on(LinkVersion::V2, message).ok()?
+    Frame::decode_known(message).ok()?
 }
 
 /// Unsigned aborts of a round in the names of its whole roster.

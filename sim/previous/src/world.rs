@@ -126,9 +126,7 @@ impl old::Connection for Old<SimConnection> {
     }
 
     fn version(&self) -> old::LinkVersion {
-        let alpn = self.0.version().alpn();
-        let known = old::LinkVersion::ALL.into_iter().find(|version| version.alpn() == alpn);
-        known.expect("a simulated link does not negotiate, so both releases must have its version")
+        old::LinkVersion::V2
     }
 
     fn allows_compression(&self) -> bool {

@@ -43,7 +43,7 @@ use crate::committee::consensus::MEMBERS_MAX;
 use crate::connection::download::{CHUNK_BYTES_MAX, NAME_LEN_MAX, Range};
 use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
 use crate::connection::offer::Offer;
-use crate::connection::transport::{ADDRESS_LEN_MAX, Address, LinkVersion};
+use crate::connection::transport::{ADDRESS_LEN_MAX, Address};
 
 /// The most quotes in one request.
 pub const ASKED_MAX: usize = 64;
@@ -136,40 +136,36 @@ pub enum Frame {
     /// Answers a [`Frame::Ping`] with the nonce [`VITALS_WANTED`], before the pong. Never sent unasked: release 8f9bb1c does
     /// not know this kind.
     Vitals(Vitals),
-    /// Countersignatures, a request for them, or the announcement of a relay or its client. Only on `zipnet/2`.
+    /// Countersignatures, a request for them, or the announcement of a relay or its client.
     Exchange(Exchange),
     /// The sequence number of each operator's statement that the sender has, at most [`OPERATORS_MAX`]. The receiver answers
-    /// with newer ones. Only on `zipnet/2`.
+    /// with newer ones.
     StatementsKnown(BTreeMap<PeerId, u64>),
-    /// An operator's statement. Only on `zipnet/2`.
+    /// An operator's statement.
     Statement(Box<Statement>),
-    /// The sender accepts [compact records](zipnet_core::wire::compact) on this link. Only on `zipnet/2`.
+    /// The sender accepts [compact records](zipnet_core::wire::compact) on this link.
     CompactRecordsWanted,
-    /// Between servers and aggregators: the sender's allow-lists, if it has any. Only on `zipnet/2`.
+    /// Between servers and aggregators: the sender's allow-lists, if it has any.
     Lists(Lists),
     /// The operator, sequence number and digest of each statement that the sender has in force, at most twice
-    /// [`OPERATORS_MAX`]. The receiver answers with its other ones of the same numbers. Only on `zipnet/2`.
+    /// [`OPERATORS_MAX`]. The receiver answers with its other ones of the same numbers.
     StatementDigests(BTreeSet<(PeerId, u64, Digest)>),
-    /// The sender accepts [abridged messages](zipnet_core::wire::abridged) on this link, and knows no roster. Only on
-    /// `zipnet/2`.
+    /// The sender accepts [abridged messages](zipnet_core::wire::abridged) on this link, and knows no roster.
     AbridgedWanted,
-    /// From an aggregator or a relay: the sender answers [`Frame::ChunkWanted`]. Only on `zipnet/2`.
+    /// From an aggregator or a relay: the sender answers [`Frame::ChunkWanted`].
     ArchiveOffered,
-    /// Asks for a [chunk](crate::connection::download::Chunk) of the receiver's archive. Only on `zipnet/2`.
+    /// Asks for a [chunk](crate::connection::download::Chunk) of the receiver's archive.
     ChunkWanted {
         /// Repeated in the answer.
         request: u32,
         /// What is wanted.
         range: Range,
     },
-    /// The file of an operator's signed history, for the receiver's archive. At most [`HISTORY_LEN_MAX`] bytes. Only on
-    /// `zipnet/2`.
+    /// The file of an operator's signed history, for the receiver's archive. At most [`HISTORY_LEN_MAX`] bytes.
     History(String),
-    /// From a server to an aggregator, and from there to clients: rounds wait for clients, or no longer do. Only on
-    /// `zipnet/2`.
+    /// From a server to an aggregator, and from there to clients: rounds wait for clients, or no longer do.
     Shortage(Option<Shortage>),
-    /// Between servers and aggregators: what the sender's operator has applied, or that it no longer says. Only on
-    /// `zipnet/2`.
+    /// Between servers and aggregators: what the sender's operator has applied, or that it no longer says.
     Offer(Option<Offer>),
 }
 
@@ -410,22 +406,22 @@ impl Frame {
     /// # Errors
     /// If the bytes are not exactly one frame within all limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
-        Self::parse(bytes, LinkVersion::V1)
+        Self::parse(bytes, Trailing::Refused)
     }
 
-    /// Reads a frame that arrived on a connection of this version. Since `zipnet/2`, fields that a later release appends
-    /// are skipped, and a frame of an unknown kind is `None`.
+    /// Reads a frame that arrived on a link. Fields that a later release appends are skipped, and a frame of an unknown
+    /// kind is `None`.
     ///
     /// # Errors
     /// If the part that this release knows is malformed or exceeds a limit.
-    pub fn decode_on(link: LinkVersion, bytes: &[u8]) -> Result<Option<Self>, FrameError> {
-        match Self::parse(bytes, link) {
-            Err(FrameError::Kind(_)) if link > LinkVersion::V1 => Ok(None),
+    pub fn decode_known(bytes: &[u8]) -> Result<Option<Self>, FrameError> {
+        match Self::parse(bytes, Trailing::Skipped) {
+            Err(FrameError::Kind(_)) => Ok(None),
             parsed => parsed.map(Some),
         }
     }
 
-    fn parse(bytes: &[u8], link: LinkVersion) -> Result<Self, FrameError> {
+    fn parse(bytes: &[u8], trailing: Trailing) -> Result<Self, FrameError> {
         if bytes.len() > FRAME_BYTES_MAX {
             return Err(FrameError::TooLong);
         }
@@ -434,50 +430,43 @@ impl Frame {
             return Err(FrameError::Version(*version));
         }
         let frame = match *kind {
-            HELLO => Self::Hello(Box::new(coded_hello::unpack(fields(rest, link)?)?)),
-            HELLO_REFUSED => Self::HelloRefused { reason: fields(rest, link)? },
-            PING => Self::Ping { nonce: fields(rest, link)? },
-            PONG => Self::Pong { nonce: fields(rest, link)? },
-            GOODBYE => Self::Goodbye { reason: fields(rest, link)? },
-            PEERS_WANTED => Self::PeersWanted { have: fields(rest, link)? },
-            PEERS => Self::Peers { entries: fields(rest, link)? },
-            WELCOME => fields(rest, link).map(|()| Self::Welcome)?,
-            MEMBERS => fields(rest, link).map(|(log, index, voters)| Self::Members { log, index, voters })?,
-            REACH => Self::Reach { servers: fields(rest, link)? },
-            QUOTES_WANTED => Self::QuotesWanted { peers: fields(rest, link)? },
-            QUOTE => fields(rest, link).map(|(peer, quote)| Self::Quote { peer, quote })?,
-            CHECKPOINT => fields(rest, link).map(|(process, file, tree, signature)| Self::Checkpoint {
-                process,
-                file,
-                tree,
-                signature,
+            HELLO => Self::Hello(Box::new(coded_hello::unpack(fields(rest, trailing)?)?)),
+            HELLO_REFUSED => Self::HelloRefused { reason: fields(rest, trailing)? },
+            PING => Self::Ping { nonce: fields(rest, trailing)? },
+            PONG => Self::Pong { nonce: fields(rest, trailing)? },
+            GOODBYE => Self::Goodbye { reason: fields(rest, trailing)? },
+            PEERS_WANTED => Self::PeersWanted { have: fields(rest, trailing)? },
+            PEERS => Self::Peers { entries: fields(rest, trailing)? },
+            WELCOME => fields(rest, trailing).map(|()| Self::Welcome)?,
+            MEMBERS => {
+                fields(rest, trailing).map(|(log, index, voters)| Self::Members { log, index, voters })?
+            }
+            REACH => Self::Reach { servers: fields(rest, trailing)? },
+            QUOTES_WANTED => Self::QuotesWanted { peers: fields(rest, trailing)? },
+            QUOTE => fields(rest, trailing).map(|(peer, quote)| Self::Quote { peer, quote })?,
+            CHECKPOINT => fields(rest, trailing).map(|(process, file, tree, signature)| {
+                Self::Checkpoint { process, file, tree, signature }
             })?,
-            VITALS => Self::Vitals(fields(rest, link)?),
-            COUNTERSIGNATURES if link > LinkVersion::V1 => {
-                Self::Exchange(Exchange::Signatures(fields(rest, link)?))
+            VITALS => Self::Vitals(fields(rest, trailing)?),
+            COUNTERSIGNATURES => Self::Exchange(Exchange::Signatures(fields(rest, trailing)?)),
+            COUNTERSIGNATURES_WANTED => Self::Exchange(Exchange::Wanted(fields(rest, trailing)?)),
+            STATEMENTS_KNOWN => Self::StatementsKnown(fields(rest, trailing)?),
+            STATEMENT => Self::Statement(Box::new(fields(rest, trailing)?)),
+            COMPACT_RECORDS_WANTED => fields(rest, trailing).map(|()| Self::CompactRecordsWanted)?,
+            ABRIDGED_WANTED => fields(rest, trailing).map(|()| Self::AbridgedWanted)?,
+            RELAY_WANTED => fields(rest, trailing).map(|()| Self::Exchange(Exchange::RelayWanted))?,
+            RELAY_OFFERED => {
+                Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, trailing)? })
             }
-            COUNTERSIGNATURES_WANTED if link > LinkVersion::V1 => {
-                Self::Exchange(Exchange::Wanted(fields(rest, link)?))
+            LISTS => Self::Lists(fields(rest, trailing)?),
+            STATEMENT_DIGESTS => Self::StatementDigests(fields(rest, trailing)?),
+            ARCHIVE_OFFERED => fields(rest, trailing).map(|()| Self::ArchiveOffered)?,
+            CHUNK_WANTED => {
+                fields(rest, trailing).map(|(request, range)| Self::ChunkWanted { request, range })?
             }
-            STATEMENTS_KNOWN if link > LinkVersion::V1 => Self::StatementsKnown(fields(rest, link)?),
-            STATEMENT if link > LinkVersion::V1 => Self::Statement(Box::new(fields(rest, link)?)),
-            COMPACT_RECORDS_WANTED if link > LinkVersion::V1 => Self::CompactRecordsWanted,
-            ABRIDGED_WANTED if link > LinkVersion::V1 => Self::AbridgedWanted,
-            RELAY_WANTED if link > LinkVersion::V1 => {
-                fields(rest, link).map(|()| Self::Exchange(Exchange::RelayWanted))?
-            }
-            RELAY_OFFERED if link > LinkVersion::V1 => {
-                Self::Exchange(Exchange::RelayOffered { gates_clients: fields(rest, link)? })
-            }
-            LISTS if link > LinkVersion::V1 => Self::Lists(fields(rest, link)?),
-            STATEMENT_DIGESTS if link > LinkVersion::V1 => Self::StatementDigests(fields(rest, link)?),
-            ARCHIVE_OFFERED if link > LinkVersion::V1 => Self::ArchiveOffered,
-            CHUNK_WANTED if link > LinkVersion::V1 => {
-                fields(rest, link).map(|(request, range)| Self::ChunkWanted { request, range })?
-            }
-            HISTORY if link > LinkVersion::V1 => Self::History(fields(rest, link)?),
-            SHORTAGE if link > LinkVersion::V1 => Self::Shortage(fields(rest, link)?),
-            OFFER if link > LinkVersion::V1 => Self::Offer(fields(rest, link)?),
+            HISTORY => Self::History(fields(rest, trailing)?),
+            SHORTAGE => Self::Shortage(fields(rest, trailing)?),
+            OFFER => Self::Offer(fields(rest, trailing)?),
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -594,9 +583,16 @@ fn body<T: Serialize>(kind: u8, value: &T) -> Vec<u8> {
     postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("failed to encode a frame")
 }
 
-fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], link: LinkVersion) -> Result<T, FrameError> {
+/// What becomes of the bytes after a frame's last known field.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trailing {
+    Refused,
+    Skipped,
+}
+
+fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], trailing: Trailing) -> Result<T, FrameError> {
     match postcard::take_from_bytes(bytes) {
-        Ok((_, [_, ..])) if link == LinkVersion::V1 => Err(FrameError::Trailing),
+        Ok((_, [_, ..])) if trailing == Trailing::Refused => Err(FrameError::Trailing),
         Ok((value, unknown)) if is_canonical(&value, &bytes[..bytes.len() - unknown.len()]) => Ok(value),
         Ok(_) => Err(FrameError::Body),
         Err(postcard::Error::DeserializeUnexpectedEnd) => Err(FrameError::Truncated),
@@ -656,7 +652,7 @@ mod tests {
         let frame = Frame::Lists(Lists { servers: true, clients: false });
         assert_eq!(frame.encode(), [FRAME_VERSION, 22, 1, 0]);
         assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(22)));
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
+        assert_eq!(Frame::decode_known(&frame.encode()), Ok(Some(frame)));
     }
 
     #[test]
@@ -674,7 +670,7 @@ mod tests {
         ] {
             assert_eq!(frame.encode(), [&[FRAME_VERSION], bytes].concat());
             assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(bytes[0])));
-            assert_eq!(Frame::decode_on(LinkVersion::V2, &frame.encode()), Ok(Some(frame)));
+            assert_eq!(Frame::decode_known(&frame.encode()), Ok(Some(frame)));
         }
         for frame in [
             wanted(&"a".repeat(NAME_LEN_MAX + 1), 1),
@@ -711,21 +707,21 @@ mod tests {
     }
 
     #[test]
-    fn only_version_2_skips_unknown_fields_and_kinds() {
+    fn a_link_skips_unknown_fields_and_kinds() {
         for frame in every_kind() {
             let longer = [frame.encode(), vec![1, 2, 3]].concat();
-            assert_eq!(Frame::decode_on(LinkVersion::V1, &longer), Err(FrameError::Trailing));
-            assert_eq!(Frame::decode_on(LinkVersion::V2, &longer), Ok(Some(frame)));
+            assert_eq!(Frame::decode(&longer), Err(FrameError::Trailing));
+            assert_eq!(Frame::decode_known(&longer), Ok(Some(frame)));
         }
         let unknown = [FRAME_VERSION, 200, 7];
-        assert_eq!(Frame::decode_on(LinkVersion::V1, &unknown), Err(FrameError::Kind(200)));
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &unknown), Ok(None));
+        assert_eq!(Frame::decode(&unknown), Err(FrameError::Kind(200)));
+        assert_eq!(Frame::decode_known(&unknown), Ok(None));
         let padded_nonce = [FRAME_VERSION, PING, 0x80, 0, 7];
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &padded_nonce), Err(FrameError::Body));
+        assert_eq!(Frame::decode_known(&padded_nonce), Err(FrameError::Body));
     }
 
     #[test]
-    fn countersignatures_and_relays_exist_only_on_version_2() {
+    fn countersignatures_and_relays_have_their_encoding() {
         let topic = Topic { log: LogId([6; 32]), round: Round(300), kind: Kind::Record };
         let set = |servers| Countersignatures { topic, signatures: vec![(A, Signature([7; 64])); servers] };
         let named = [&[6; 32][..], &[0xac, 2, 2]].concat();
@@ -738,17 +734,16 @@ mod tests {
             let frame = Frame::Exchange(exchange);
             assert_eq!(frame.encode(), bytes);
             assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
-            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
-            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
-            assert!((0..bytes.len()).all(|len| Frame::decode_on(LinkVersion::V2, &bytes[..len]).is_err()));
+            assert_eq!(Frame::decode_known(&bytes), Ok(Some(frame)));
+            assert!((0..bytes.len()).all(|len| Frame::decode_known(&bytes[..len]).is_err()));
         }
-        let decoded = |servers| Frame::decode_on(LinkVersion::V2, &body(COUNTERSIGNATURES, &set(servers)));
+        let decoded = |servers| Frame::decode_known(&body(COUNTERSIGNATURES, &set(servers)));
         assert!(decoded(256).is_ok());
         assert_eq!(decoded(257), Err(FrameError::Limit));
     }
 
     #[test]
-    fn statements_exist_only_on_version_2() {
+    fn statements_have_their_encoding() {
         let known = Frame::StatementsKnown([(A, 300)].into());
         assert_eq!(known.encode(), [&[1, 17, 1][..], &A.0, &[0xac, 2]].concat());
         let mut largest = crate::config::descriptor::tests::statement(1, u64::MAX, &Vec::from_iter(0..=255));
@@ -760,33 +755,30 @@ mod tests {
         let digests =
             |count| BTreeSet::from_iter((0..count).map(|less| (A, u64::MAX - less, Digest([7; 32]))));
         let too_many = body(STATEMENT_DIGESTS, &digests(513));
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &too_many), Err(FrameError::Limit));
+        assert_eq!(Frame::decode_known(&too_many), Err(FrameError::Limit));
         for frame in
             [known, Frame::StatementDigests(digests(512)), Frame::Statement(Box::new(largest.clone()))]
         {
             let bytes = frame.encode();
             assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
-            assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes), Ok(Some(frame)));
-            assert_eq!(Frame::decode_on(LinkVersion::V1, &bytes), Err(FrameError::Kind(bytes[1])));
+            assert_eq!(Frame::decode_known(&bytes), Ok(Some(frame)));
         }
         largest.declares.addresses.insert(PeerId([64; 32]), String::new());
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &body(STATEMENT, &largest)), Err(FrameError::Limit));
+        assert_eq!(Frame::decode_known(&body(STATEMENT, &largest)), Err(FrameError::Limit));
     }
 
     #[test]
-    fn abridged_messages_exist_only_on_version_2() {
+    fn abridged_messages_have_their_encoding() {
         assert_eq!(Frame::AbridgedWanted.encode(), [1, 24]);
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &[1, 24]), Ok(Some(Frame::AbridgedWanted)));
-        assert_eq!(Frame::decode(&[1, 24]), Err(FrameError::Kind(24)));
+        assert_eq!(Frame::decode_known(&[1, 24]), Ok(Some(Frame::AbridgedWanted)));
     }
 
     #[test]
-    fn compact_records_exist_only_on_version_2() {
+    fn compact_records_have_their_encoding() {
         let frame = Frame::CompactRecordsWanted;
         assert_eq!(frame.encode(), [1, 19]);
         assert!(frame.is_read(Stage::Linked) && !frame.is_read(Stage::Used));
-        assert_eq!(Frame::decode_on(LinkVersion::V2, &[1, 19]), Ok(Some(frame)));
-        assert_eq!(Frame::decode_on(LinkVersion::V1, &[1, 19]), Err(FrameError::Kind(19)));
+        assert_eq!(Frame::decode_known(&[1, 19]), Ok(Some(frame)));
     }
 
     #[test]
@@ -797,7 +789,7 @@ mod tests {
                 for mask in [1, 0x80, 0xff] {
                     let mut bytes = bytes.clone();
                     bytes[position] ^= mask;
-                    drop(LinkVersion::ALL.map(|link| Frame::decode_on(link, &bytes)));
+                    drop([Frame::decode(&bytes).map(Some), Frame::decode_known(&bytes)]);
                 }
             }
         }
@@ -848,7 +840,7 @@ mod tests {
                 body(STATEMENTS_KNOWN, &BTreeMap::from_iter(peers(256 + excess).zip(0_u64..))),
                 body(VITALS, &Vitals { build: "b".repeat((64 + excess).into()), uptime_s: 0, applied: None }),
             ] {
-                assert_eq!(Frame::decode_on(LinkVersion::V2, &bytes).err(), error, "kind {}", bytes[1]);
+                assert_eq!(Frame::decode_known(&bytes).err(), error, "kind {}", bytes[1]);
             }
         }
     }

@@ -48,29 +48,9 @@ impl Origin {
     }
 }
 
-/// The version of one connection, negotiated with ALPN. It does not affect commands, signed values or stored data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum LinkVersion {
-    /// `zipnet/1`, which release 8f9bb1c speaks. An unknown frame or field ends the connection, so it cannot be extended.
-    V1,
-    /// `zipnet/2`: the same frames, but the receiver skips unknown kinds and trailing fields.
-    V2,
-}
-
-impl LinkVersion {
-    /// Every version of this build, the preferred one first.
-    pub const ALL: [Self; 2] = [Self::V2, Self::V1];
-
-    /// Its ALPN protocol id.
-    #[must_use]
-    pub const fn alpn(self) -> &'static [u8] {
-        match self {
-            Self::V1 => b"zipnet/1",
-            Self::V2 => b"zipnet/2",
-        }
-    }
-}
+/// The only protocol id that a node offers and accepts. It does not affect commands, signed values or stored data.
+pub const ALPN: &[u8] = b"zipnet/3";
+const _: () = assert!(ALPN[7] as u32 == b'0' as u32 + zipnet_facts::formats::LINK.version);
 
 /// Dials and accepts connections whose peers have proven possession of the key in their [`PeerId`].
 pub trait Link: Clone + Send + Sync + 'static {
@@ -106,11 +86,6 @@ pub trait Connection: Clone + Send + Sync + 'static {
     fn exporter(&self) -> [u8; 32];
     /// The dialled address, for an outbound connection.
     fn dialled(&self) -> Option<Address>;
-
-    /// The highest version that both ends speak.
-    fn version(&self) -> LinkVersion {
-        LinkVersion::V1
-    }
 
     /// Whether this end may ask for [compact records](zipnet_core::wire::compact). A transport that inspects messages in transit,
     /// like the simulator's, keeps the default.

@@ -69,7 +69,7 @@ impl<H: Host> Endpoint<H> {
         let Some(entry) = self.links.get(id) else { return };
         let peer = entry.peer;
         if channel == Channel::Control {
-            return match Frame::decode_on(entry.connection.version(), &message) {
+            return match Frame::decode_known(&message) {
                 Ok(Some(frame)) => self.frame(driver, id, peer, frame),
                 // A frame of a later release. None may come before the hello.
                 Ok(None) if entry.stage() != Stage::Fresh => {}

@@ -19,7 +19,7 @@ use crate::connection::admit::evidence::{Judged, Question};
 use crate::connection::admit::{Admitted, ConnectionId, Heard};
 use crate::connection::frame::{Farewell, Frame, Hello, Lists, Shortage, Stage};
 use crate::connection::limits::ConnectionLimits;
-use crate::connection::transport::{Channel, Connection, LinkVersion};
+use crate::connection::transport::{Channel, Connection};
 
 /// The time limit for the exchange of hellos.
 pub(super) const HELLO_TIMEOUT: Duration = Duration::from_secs(5);
@@ -419,13 +419,6 @@ impl<N: Connection> Links<N> {
         self.send_to(peer, Channel::Control, frame.encode().into());
     }
 
-    /// Sends a frame that only `zipnet/2` has, unless the link is `zipnet/1`: the peer would close it.
-    pub fn send_on_v2(&self, peer: &PeerId, frame: &Frame) {
-        if self.link(peer).is_some_and(|entry| entry.connection.version() >= LinkVersion::V2) {
-            self.send_frame(peer, frame);
-        }
-    }
-
     /// Sends a message to a linked peer. Delivery is best effort: the sender retries.
     pub fn send_to(&self, peer: &PeerId, channel: Channel, message: Bytes) {
         if let Some(entry) = self.link(peer) {
@@ -436,20 +429,14 @@ impl<N: Connection> Links<N> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
-
-    use zipnet_core::signatures::countersign::{Exchange, Kind, Topic};
-    use zipnet_core::types::id::Round;
-
     use super::*;
     use crate::connection::transport::{Address, LinkError};
     use crate::sample::{A, broken};
 
-    /// A connection that counts the messages sent on it.
     #[derive(Clone)]
-    struct Counting(LinkVersion, Arc<AtomicUsize>);
+    struct Idle;
 
-    impl Connection for Counting {
+    impl Connection for Idle {
         fn peer(&self) -> PeerId {
             A
         }
@@ -462,12 +449,7 @@ mod tests {
             None
         }
 
-        fn version(&self) -> LinkVersion {
-            self.0
-        }
-
         fn send(&self, _: Channel, _: Bytes) -> Result<(), LinkError> {
-            self.1.fetch_add(1, Ordering::Relaxed);
             Ok(())
         }
 
@@ -476,23 +458,6 @@ mod tests {
         }
 
         fn close(&self, _: u32) {}
-    }
-
-    #[test]
-    fn no_frame_of_version_2_is_sent_on_version_1() {
-        let wanted = Frame::Exchange(Exchange::Wanted(Topic {
-            log: LogId([6; 32]),
-            round: Round(1),
-            kind: Kind::Header,
-        }));
-        for (version, expected) in [(LinkVersion::V1, 0), (LinkVersion::V2, 1)] {
-            let (mut links, sent) = (Links::new(ConnectionLimits::new(1)), Arc::new(AtomicUsize::new(0)));
-            let id = links.number();
-            links.add(Time(0), id, Counting(version, Arc::clone(&sent)), None);
-            links.links.insert(A, id);
-            links.send_on_v2(&A, &wanted);
-            assert_eq!(sent.load(Ordering::Relaxed), expected, "{version:?}");
-        }
     }
 
     #[test]
@@ -506,7 +471,7 @@ mod tests {
         );
         links.links.insert(A, id);
         assert_eq!(broken(|| links.check_indexes()), "a link has no connection with its peer");
-        links.add(Time(0), id, Counting(LinkVersion::V2, Arc::default()), None);
+        links.add(Time(0), id, Idle, None);
         assert_eq!(broken(|| links.check_indexes()), "");
     }
 }

@@ -9,7 +9,6 @@ use super::Endpoint;
 use crate::config::Part;
 use crate::connection::admit::ConnectionId;
 use crate::connection::frame::{Frame, Lists, Refusal};
-use crate::connection::transport::{Connection as _, LinkVersion};
 use crate::host::Host;
 
 impl<H: Host> Endpoint<H> {
@@ -25,9 +24,7 @@ impl<H: Host> Endpoint<H> {
 
     /// Tells a newly linked server or aggregator about this node's lists.
     pub(super) fn announce_lists(&self, id: ConnectionId, role: Role) {
-        let is_understood =
-            self.links.get(id).is_some_and(|entry| entry.connection.version() >= LinkVersion::V2);
-        if role != Role::Client && is_understood && self.lists() != Lists::default() {
+        if role != Role::Client && self.lists() != Lists::default() {
             self.links.send(id, &Frame::Lists(self.lists()));
         }
     }

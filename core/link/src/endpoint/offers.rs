@@ -114,12 +114,12 @@ impl<H: Host> Endpoint<H> {
             if is_limited && self.offers.listed.get(&peer) != Some(&role) {
                 // A peer that is no longer listed would otherwise take the last offer for the current one.
                 if entry.offers.sent.take().is_some() {
-                    self.links.send_on_v2(&peer, &Frame::Offer(None));
+                    self.links.send_frame(&peer, &Frame::Offer(None));
                 }
             } else if self.offers.is_due(entry.offers, now) {
                 entry.offers.sent = Some(Sent { edition: self.offers.edition, at: now });
                 entry.offers.owes_answer = false;
-                self.links.send_on_v2(&peer, &self.offers.frame(self.own.role));
+                self.links.send_frame(&peer, &self.offers.frame(self.own.role));
             }
         }
     }

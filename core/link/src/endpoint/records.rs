@@ -12,7 +12,7 @@ use zipnet_core::wire::compact;
 use super::Endpoint;
 use crate::connection::admit::ConnectionId;
 use crate::connection::frame::Frame;
-use crate::connection::transport::{Channel, Connection, LinkVersion};
+use crate::connection::transport::{Channel, Connection};
 use crate::host::Host;
 
 /// The forms that the two ends of a link have asked for.
@@ -62,10 +62,10 @@ impl LastForms {
 }
 
 impl<H: Host> Endpoint<H> {
-    /// A client or reader asks the peer of a new link for shorter forms. A release that lacks one skips its frame.
+    /// A client or reader asks the peer of a new link for shorter forms.
     pub(super) fn request_shorter_forms(&mut self, id: ConnectionId) {
         let Some(entry) = self.links.get_mut(id).filter(|_| self.own.role == Role::Client) else { return };
-        if entry.connection.version() >= LinkVersion::V2 && entry.connection.allows_compression() {
+        if entry.connection.allows_compression() {
             entry.forms.received = Some(Rosters::default());
             if self.own.params.code().is_none() {
                 self.links.send(id, &Frame::CompactRecordsWanted);

@@ -35,8 +35,8 @@ impl<H: Host> Endpoint<H> {
     /// Tells a peer which statements this node has.
     pub(super) fn request_statements(&self, peer: &PeerId) {
         if let Some(statements) = &self.statements {
-            self.links.send_on_v2(peer, &Frame::StatementsKnown(statements.current.sequences()));
-            self.links.send_on_v2(
+            self.links.send_frame(peer, &Frame::StatementsKnown(statements.current.sequences()));
+            self.links.send_frame(
                 peer,
                 &Frame::StatementDigests(statements.current.held().map(identify).collect()),
             );
@@ -50,7 +50,7 @@ impl<H: Host> Endpoint<H> {
             let same_number =
                 (operator, sequence, Digest([0; 32]))..=(operator, sequence, Digest([0xff; 32]));
             if theirs.range(same_number).next().is_some() && !theirs.contains(&own) {
-                self.links.send_on_v2(&peer, &Frame::Statement(Box::new(statement.clone())));
+                self.links.send_frame(&peer, &Frame::Statement(Box::new(statement.clone())));
             }
         }
     }
@@ -61,7 +61,7 @@ impl<H: Host> Endpoint<H> {
         for statement in statements.current.held() {
             if sequences.get(&statement.operator).is_some_and(|theirs| *theirs < statement.declares.sequence)
             {
-                self.links.send_on_v2(&peer, &Frame::Statement(Box::new(statement.clone())));
+                self.links.send_frame(&peer, &Frame::Statement(Box::new(statement.clone())));
             }
         }
         if self.links.hello(&peer).is_some_and(|hello| hello.role != Role::Client) {
@@ -151,7 +151,7 @@ impl<H: Host> Endpoint<H> {
             // The sender of a conflicting statement lacks the one that this node had.
             for statement in saved.held_of(&operator) {
                 let frame = Frame::Statement(Box::new(statement.clone()));
-                self.links.linked().for_each(|(peer, _)| self.links.send_on_v2(peer, &frame));
+                self.links.linked().for_each(|(peer, _)| self.links.send_frame(peer, &frame));
             }
         }
         if !self.host.files().is_persistent() {

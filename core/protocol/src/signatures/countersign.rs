@@ -82,7 +82,7 @@ impl Countersignatures {
     }
 }
 
-/// A message about countersignatures or relays. It travels as a link frame, and only over `zipnet/2`.
+/// A message about countersignatures or relays. It travels as a link frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Exchange {
     /// Server to aggregator: the server's own countersignatures. Aggregator to client: those of the roster.

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
 use zipnet_link::connection::route::{Path, Route};
-use zipnet_link::connection::transport::{Address, Channel, Connection, LinkError, LinkVersion, Origin};
+use zipnet_link::connection::transport::{Address, Channel, Connection, LinkError, Origin};
 
 use super::inbound::{Inbound, PeerState};
 use super::outbound::Outbound;
@@ -40,7 +40,6 @@ struct Inner {
     route: Route,
     /// An inbound tunnel's place among those of unregistered peers.
     place: OnceLock<Weak<Place>>,
-    version: LinkVersion,
     exporter: [u8; 32],
     dialled: Option<Address>,
     quic: quinn::Connection,
@@ -58,7 +57,7 @@ impl QuicConnection {
         dialled: Option<Address>,
         limits: Limits,
     ) -> Option<Self> {
-        let (peer, version) = (tls::peer(&quic)?, tls::version(&quic)?);
+        let peer = tls::peer(&quic)?;
         let mut exporter = [0; 32];
         quic.export_keying_material(&mut exporter, b"EXPORTER-zipnet-link-v1", b"").ok()?;
         let is_outbound = dialled.is_some();
@@ -66,7 +65,6 @@ impl QuicConnection {
             peer,
             route,
             place: OnceLock::new(),
-            version,
             exporter,
             dialled,
             quic,
@@ -129,10 +127,6 @@ impl Connection for QuicConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.0.dialled.clone()
-    }
-
-    fn version(&self) -> LinkVersion {
-        self.0.version
     }
 
     fn allows_compression(&self) -> bool {

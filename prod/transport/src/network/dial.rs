@@ -115,7 +115,8 @@ impl Dial<'_> {
                 .connect_with(config, to, tls::SERVER_NAME)
                 .map_err(|reason| format!("{to} cannot be dialled: {reason}"))?;
             let quic = timeout_at(until, connecting).await.map_err(|_| no_answer(HANDSHAKE_TIMEOUT))?;
-            let quic = quic.map_err(|reason| format!("the handshake with {to} failed: {reason}"))?;
+            let quic =
+                quic.map_err(|reason| format!("the handshake with {to} failed: {}", tls::explain(&reason)))?;
             QuicConnection::new(quic, Route::Udp, Some(self.address.clone()), self.link.limits)
                 .ok_or_else(|| format!("{to} presented no key"))
         };

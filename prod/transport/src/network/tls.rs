@@ -14,12 +14,12 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoClientAuth, NoServerSessionStorage};
 use rustls::sign::CertifiedKey;
 use rustls::{
-    CertificateError, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error, NamedGroup,
+    AlertDescription, CertificateError, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error,
     PeerIncompatible, SignatureScheme,
 };
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
-use zipnet_link::connection::transport::LinkVersion;
+use zipnet_link::connection::transport::ALPN;
 
 use super::hybrid::X25519MlKem768;
 
@@ -44,12 +44,12 @@ pub fn server(identity: &Identity) -> quinn::crypto::rustls::QuicServerConfig {
 
 fn server_config(identity: &Identity) -> rustls::ServerConfig {
     let mut config = server_with(identity, Arc::new(AnyKey));
-    config.alpn_protocols = protocols();
+    config.alpn_protocols = vec![ALPN.to_vec()];
     config
 }
 
 fn server_with(identity: &Identity, verifier: Arc<dyn ClientCertVerifier>) -> rustls::ServerConfig {
-    let mut config = rustls::ServerConfig::builder_with_provider(provider())
+    let mut config = rustls::ServerConfig::builder_with_provider(link_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
         .with_client_cert_verifier(verifier)
@@ -68,7 +68,7 @@ pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
 fn client_config(identity: &Identity) -> rustls::ClientConfig {
     let key = Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity)));
     let mut config = client_builder().with_client_cert_resolver(key);
-    config.alpn_protocols = protocols();
+    config.alpn_protocols = vec![ALPN.to_vec()];
     config.resumption = Resumption::disabled();
     config
 }
@@ -89,11 +89,7 @@ pub(super) fn tunnel_client() -> rustls::ClientConfig {
 }
 
 fn client_builder() -> ConfigBuilder<rustls::ClientConfig, WantsClientCert> {
-    // An accepting side of release 0.1.3 picks P-384 whenever it is offered, which takes many times as long.
-    let mut provider = Arc::unwrap_or_clone(provider());
-    provider.kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
-
-    rustls::ClientConfig::builder_with_provider(Arc::new(provider))
+    rustls::ClientConfig::builder_with_provider(link_provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
         .dangerous()
@@ -106,21 +102,27 @@ pub(super) fn peer(connection: &quinn::Connection) -> Option<PeerId> {
     raw_key(certificates.first()?).map(PeerId)
 }
 
-/// The link version negotiated through ALPN.
-pub(super) fn version(connection: &quinn::Connection) -> Option<LinkVersion> {
-    let chosen =
-        connection.handshake_data()?.downcast::<quinn::crypto::rustls::HandshakeData>().ok()?.protocol?;
-    LinkVersion::ALL.into_iter().find(|version| version.alpn() == chosen)
-}
-
-/// The ALPN list. The accepting side picks the first entry of its own list that the dialling side offers.
-fn protocols() -> Vec<Vec<u8>> {
-    LinkVersion::ALL.map(|version| version.alpn().to_vec()).into()
+/// Why a handshake has failed, for an operator.
+pub(super) fn explain(failure: &quinn::ConnectionError) -> String {
+    let mismatches = [AlertDescription::NoApplicationProtocol, AlertDescription::HandshakeFailure];
+    let codes = mismatches.map(|alert| quinn::TransportErrorCode::crypto(alert.into()));
+    match failure {
+        quinn::ConnectionError::ConnectionClosed(close) if codes.contains(&close.error_code) => {
+            "it runs a release that cannot link with this one; upgrade the older of the two".to_owned()
+        }
+        other => other.to_string(),
+    }
 }
 
 const SUPPORTED: &str = "the provider has what TLS 1.3 and QUIC need";
 
-/// ring's algorithms, with the post-quantum key exchange first.
+/// The algorithms of links, whose only key exchange is the post-quantum one.
+#[must_use]
+pub fn link_provider() -> Arc<CryptoProvider> {
+    Arc::new(CryptoProvider { kx_groups: vec![&X25519MlKem768], ..Arc::unwrap_or_clone(provider()) })
+}
+
+/// ring's algorithms, with the post-quantum key exchange first. Web servers may lack that one.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
     #[expect(deprecated, reason = "it is deprecated for lacking the key exchange that is added here")]
     let mut provider = ring::default_provider();
@@ -258,6 +260,7 @@ impl ClientCertVerifier for AnyKey {
 
 #[cfg(test)]
 mod tests {
+    use rustls::NamedGroup;
     use zipnet_core::crypto::key::NodeSecret;
 
     use super::*;
@@ -293,18 +296,25 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_settles_on_the_hybrid_or_on_x25519_with_an_earlier_release() {
+    fn the_first_answer_settles_on_the_hybrid_and_a_classical_offer_is_refused() {
         let identity = Identity::from_secret(&NodeSecret::from_bytes([7; 32]));
         assert_eq!(group_of(client_config(&identity), server_config(&identity)), NamedGroup::X25519MLKEM768);
         assert_eq!(group_of(tunnel_client(), tunnel_server(&identity)), NamedGroup::X25519MLKEM768);
 
-        let kx_groups = vec![kx_group::SECP384R1, kx_group::X25519, kx_group::SECP256R1];
-        let earlier = Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) });
-        let server = rustls::ServerConfig::builder_with_provider(earlier)
+        let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+        let classical = Arc::new(CryptoProvider { kx_groups, ..Arc::unwrap_or_clone(provider()) });
+        let client = rustls::ClientConfig::builder_with_provider(classical)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
-            .with_client_cert_verifier(Arc::new(AnyKey))
-            .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(certified(&identity))));
-        assert_eq!(group_of(client_config(&identity), server), NamedGroup::X25519);
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(AnyKey))
+            .with_no_client_auth();
+        let name = ServerName::try_from(SERVER_NAME).unwrap();
+        let mut hello = Vec::new();
+        rustls::ClientConnection::new(Arc::new(client), name).unwrap().write_tls(&mut hello).unwrap();
+
+        let mut accepting = rustls::ServerConnection::new(Arc::new(tunnel_server(&identity))).unwrap();
+        accepting.read_tls(&mut hello.as_slice()).unwrap();
+        assert_eq!(accepting.process_new_packets().unwrap_err(), PeerIncompatible::NoKxGroupsInCommon.into());
     }
 }

@@ -28,7 +28,7 @@ const IN_VAIN: Duration = Duration::from_millis(500);
 pub(crate) enum Shows {
     /// Its key, as zipnet nodes do.
     Key,
-    /// Its key, with another ALPN protocol.
+    /// Its key, with the ALPN ids of release 0.1.4.
     KeyForAnotherProtocol,
     /// The key of another node, while it signs with its own.
     AnothersKey,
@@ -48,8 +48,7 @@ pub(crate) struct Stranger {
 impl Stranger {
     /// Dials a node.
     pub(crate) async fn dial(name: &str, shows: Shows, to: SocketAddr) -> Result<Self, String> {
-        #[expect(deprecated, reason = "nodes of earlier releases use this provider unchanged")]
-        let provider = Arc::new(ring::default_provider());
+        let provider = zipnet_transport::network::tls::link_provider();
         let builder = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .expect("it is supported")
@@ -114,8 +113,7 @@ impl Stranger {
 
 /// Listens with these credentials.
 pub(crate) fn server(name: &str, shows: Shows) -> (quinn::Endpoint, SocketAddr) {
-    #[expect(deprecated, reason = "nodes use this provider")]
-    let provider = Arc::new(ring::default_provider());
+    let provider = zipnet_transport::network::tls::link_provider();
     let resolver: Arc<dyn ResolvesServerCert> = match shows {
         Shows::Key | Shows::KeyForAnotherProtocol | Shows::AnothersKey => {
             Arc::new(AlwaysResolvesServerRawPublicKeys::new(raw_key(name, shows)))
@@ -147,8 +145,8 @@ pub(crate) fn server(name: &str, shows: Shows) -> (quinn::Endpoint, SocketAddr) 
 
 fn alpn(shows: Shows) -> Vec<Vec<u8>> {
     match shows {
-        Shows::KeyForAnotherProtocol => vec![b"h3".to_vec()],
-        Shows::Key | Shows::AnothersKey | Shows::Certificate | Shows::Nothing => vec![b"zipnet/1".to_vec()],
+        Shows::KeyForAnotherProtocol => vec![b"zipnet/2".to_vec(), b"zipnet/1".to_vec()],
+        Shows::Key | Shows::AnothersKey | Shows::Certificate | Shows::Nothing => vec![b"zipnet/3".to_vec()],
     }
 }
 

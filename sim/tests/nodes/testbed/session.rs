@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_link::connection::gossip::book::PeerEntry;
-use zipnet_link::connection::transport::{Channel, Connection as _, LinkVersion};
+use zipnet_link::connection::transport::{Channel, Connection as _};
 use zipnet_sim::network::SimConnection;
 
 use super::{Machine, settle};
@@ -137,7 +137,7 @@ impl Session {
         {
             match received {
                 Ok((Channel::Control, bytes)) => {
-                    self.frames.extend(Frame::decode_on(LinkVersion::V2, &bytes).unwrap());
+                    self.frames.extend(Frame::decode_known(&bytes).unwrap());
                 }
                 Ok(message) => self.messages.push(message),
                 Err(_) => self.is_closed = true,

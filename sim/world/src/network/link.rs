@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, LinkVersion};
+use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 
 use super::Network;
 use super::state::Side;
@@ -147,10 +147,6 @@ impl Connection for SimConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.0.dialled.clone()
-    }
-
-    fn version(&self) -> LinkVersion {
-        LinkVersion::V2
     }
 
     fn allows_compression(&self) -> bool {

@@ -95,7 +95,7 @@ impl Deed {
 }
 
 /// For how long after the round deadline a server may still begin its partial.
-const ELECTION: core::time::Duration = core::time::Duration::from_secs(10);
+const ELECTION: Duration = Duration::from_secs(10);
 
 /// What a server owes and from when, and why it does not owe the rest.
 #[derive(Debug, Default)]

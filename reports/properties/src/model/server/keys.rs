@@ -252,7 +252,7 @@ impl Server {
     }
 
     fn registers_at(&self, resend_at: Time, now: Time) -> Time {
-        let Self { config, log, told, own, .. } = self;
+        let Self { config, log, told, .. } = self;
         let (logged, floor) = (log.participant_floor([&config.me]), self.floor());
         let from = if !told.caught_up || logged == floor && (log.open.is_some() || self.is_in_series()) {
             Time::NEVER
