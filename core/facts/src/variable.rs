@@ -343,7 +343,7 @@ variables! {
         "Message to publish; if unset, the client sends cover traffic in every round",
         [Default, Own, Enabling, Restart, Node] for_publishing;
     CADENCE = "ZIPNET_CADENCE", CLIENT, Holds::Count { most: u32::MAX }, Unset::Value("1"),
-        "Publish in every N-th round",
+        "Publish in every N-th period",
         [Default, Equal, Raising, Restart, Node] for_publishing;
     SEND_DELAY = "ZIPNET_SEND_DELAY", CLIENT, Holds::Rounds, Unset::Value("0"),
         "Mean number of rounds that a message waits at random, at most 1000; give all clients the same value",

@@ -131,11 +131,11 @@ pub enum Check {
     RepeatRoster,
     /// What a client seals in a repeat depends only on its first envelope and on the range.
     RepeatContent,
-    /// A message that may have been read in its series is never sealed in another one.
+    /// A message that may have been read in its series is not handed back as unread.
     SeriesKept,
     /// A client reports no outcome before it has left the series.
     OutcomeHeld,
-    /// A first round takes the oldest queued message, whatever its lot and length.
+    /// A first round takes the message of its time, whatever its lot and length.
     NoSelection,
     /// A client sends a relay an envelope only under a delegation that covers the header.
     Delegated,

@@ -540,8 +540,8 @@ pub enum Outcome {
     ///
     /// In a coded instance, the message is *lost*: its series ended without delivering it. The same warning applies.
     Collided,
-    /// The message was not revealed. Its rounds were confirmed without this client's envelope, or abandoned and
-    /// disclaimed by their whole roster, or its deadline passed or the client stopped before it was sealed.
+    /// The message was not revealed. It was never sealed, or its round was confirmed without this client's envelope,
+    /// or abandoned and disclaimed by its whole roster.
     Dropped,
     /// The envelope was sent, but the client has neither a confirmed record nor all servers' disclaimers for it. The
     /// message may have been read.

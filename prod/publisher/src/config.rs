@@ -250,7 +250,7 @@ impl Config {
         self
     }
 
-    /// Sends messages only in every n-th round, and cover traffic in the others. The default is the descriptor's, or else
+    /// Sends messages only in every n-th period, and cover traffic in the others. The default is the descriptor's, or else
     /// 1. Another value causes a warning, because a cadence that few clients share can identify them. A reader ignores it.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
@@ -264,8 +264,8 @@ impl Config {
         self
     }
 
-    /// Delays messages by a random number of rounds with this mean, like `ZIPNET_SEND_DELAY`, so that a publisher's first
-    /// round after an absence says less about their author. One message then leaves in `rounds + 1` rounds on average.
+    /// Delays messages by a random number of rounds with this mean, like `ZIPNET_SEND_DELAY`, so that the time
+    /// of writing says less about their author. One message then leaves in `rounds + 1` rounds on average.
     /// The default is the descriptor's, or else 0. All clients should have the same value. A reader ignores it.
     ///
     /// # Errors

@@ -157,10 +157,11 @@ impl Publisher {
         false
     }
 
-    /// Queues a message for one of the next rounds. A coded instance reports the outcome once the round and its
-    /// repeats are over.
+    /// Queues a message for the round that the send delay draws. A coded instance reports the outcome once that round
+    /// and its repeats are over.
     ///
-    /// A message that is queued while the machine is suspended is [dropped](Settled::by_suspension).
+    /// The message is [dropped](Outcome::Dropped) if this publisher misses that round, or its machine is
+    /// [suspended](Settled::by_suspension) first. Sending it again at once would point to an author who has just returned.
     ///
     /// While [`Publisher::status`] has the note `just-joined`, an observer can attribute the message to this publisher.
     ///

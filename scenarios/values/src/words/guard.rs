@@ -217,11 +217,11 @@ words! {
         RepeatRoster = "repeat-roster",
         /// What a client seals in a repeat depends only on its first envelope and on the range.
         RepeatContent = "repeat-content",
-        /// A message that may have been read in its series is never sealed in another one.
+        /// A message that may have been read in its series is not handed back as unread.
         SeriesKept = "series-kept",
         /// A client reports no outcome before it has left the series.
         OutcomeHeld = "outcome-held",
-        /// A first round takes the oldest queued message, whatever its lot and length.
+        /// A first round takes the message of its time, whatever its lot and length.
         NoSelection = "no-selection",
         /// An aggregator takes a client's envelopes of a series from one path only.
         OnePath = "one-path",

@@ -276,8 +276,8 @@ impl fmt::Display for Cause {
             }
             Self::Unconfirmed => f.write_str(
                 "this client cannot tell whether it takes part, because recent rounds lack a server's \
-                 signature: that server is late, or the aggregator or a relay withholds it; withdraw \
-                 waiting messages, and tell the operators",
+                 signature: that server is late, or the aggregator or a relay withholds it; tell the \
+                 operators",
             ),
             Self::Diverged(round) => write!(
                 f,
@@ -384,6 +384,7 @@ pub(in crate::status) const fn decline_hint(reason: Refused) -> &'static str {
         Refused::WrongLog => {
             "they follow a different log: check whether they are configured for two committees"
         }
+        Refused::WrongTime => "its header has reached them too late, or covers the time of an earlier round",
         _ => "see their status for details",
     }
 }

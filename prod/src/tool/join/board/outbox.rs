@@ -34,7 +34,7 @@ pub(super) struct Own {
 struct Remembered {
     id: u64,
     digest: blake3::Hash,
-    /// It was not sent, because the computer slept.
+    /// The client has handed it back unread, although it was not withdrawn.
     is_returned: bool,
 }
 
@@ -127,10 +127,10 @@ impl Outbox {
         if outcome == Outcome::Dropped
             && let Some(index) = self.remembered.iter().position(|message| message.id == id)
         {
-            if interruption == Some(Interruption::Suspension) {
-                self.remembered[index].is_returned = true;
-            } else {
+            if interruption == Some(Interruption::Withdrawal) {
                 self.remembered.remove(index);
+            } else {
+                self.remembered[index].is_returned = true;
             }
         }
     }
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_repeat_needs_consent_unless_it_was_dropped() {
+    fn a_repeat_needs_consent_unless_it_was_withdrawn_in_time() {
         let outcomes = [Outcome::Landed, Outcome::Collided, Outcome::Unknown, Outcome::Dropped];
         for outcome in outcomes.map(Some).into_iter().chain([None]) {
             let mut outbox = Outbox::default();
@@ -174,14 +174,16 @@ mod tests {
     }
 
     #[test]
-    fn a_suspension_returns_a_message_with_a_warning() {
-        let mut outbox = Outbox::default();
-        let earlier = send(&mut outbox, "a", None).unwrap();
-        outbox.deliver(earlier, Outcome::Dropped, None, Some(Interruption::Suspension));
-        let warning = wording::RETURNED;
-        assert_eq!(outbox.listed[0].state, warning);
-        assert_eq!(send(&mut outbox, "a", None), Err(Refusal::NeedsConsent { earlier, warning }));
-        send(&mut outbox, "a", Some(earlier)).unwrap();
+    fn a_returned_message_needs_consent() {
+        for interruption in [None, Some(Interruption::Suspension)] {
+            let mut outbox = Outbox::default();
+            let earlier = send(&mut outbox, "a", None).unwrap();
+            outbox.deliver(earlier, Outcome::Dropped, None, interruption);
+
+            let warning = wording::RETURNED;
+            assert_eq!(send(&mut outbox, "a", None), Err(Refusal::NeedsConsent { earlier, warning }));
+            send(&mut outbox, "a", Some(earlier)).unwrap();
+        }
     }
 
     #[test]
@@ -195,7 +197,7 @@ mod tests {
         let first = send(&mut outbox, "first", None).unwrap();
         for _ in 0..3 * 100 {
             let id = send(&mut outbox, "other", None).unwrap();
-            outbox.deliver(id, Outcome::Dropped, None, None);
+            outbox.deliver(id, Outcome::Dropped, None, Some(Interruption::Withdrawal));
         }
         assert_eq!((outbox.listed.len(), outbox.listed[0].id), (100, first));
         outbox.clear();

@@ -148,7 +148,7 @@ fn a_coded_round_is_a_loss_only_when_no_repeat_follows() {
 #[test]
 fn only_a_message_that_was_not_revealed_may_be_sent_again() {
     for outcome in [Outcome::Landed, Outcome::Collided, Outcome::Dropped, Outcome::Unknown] {
-        for interruption in [None, Some(Interruption::Withdrawal)] {
+        for interruption in [None, Some(Interruption::Withdrawal), Some(Interruption::Suspension)] {
             let state = wording::outcome(outcome, None, interruption);
             for words in ["can send it again", "not just after you return"] {
                 assert_eq!(state.contains(words), outcome == Outcome::Dropped, "{state}");
@@ -162,7 +162,7 @@ fn only_a_message_that_was_not_revealed_may_be_sent_again() {
 }
 
 #[test]
-fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
+fn every_state_but_taking_part_says_what_to_do() {
     let (mut board, mut titles) = (board(), std::collections::BTreeSet::new());
     for (standing, words) in [
         (Standing::Disconnected, "any proxy"),
@@ -184,7 +184,7 @@ fn every_state_but_taking_part_says_what_to_do_and_advises_withdrawal() {
         board.set_status(standing, &[], false);
         let phase = board.phase(CONNECTING_S);
         assert!(
-            phase.advice().contains(words) && phase.advice().contains("withdraw your waiting"),
+            phase.advice().contains(words) && phase.advice().contains("come back unsent"),
             "{standing:?}"
         );
         assert_eq!(phase.advice().contains("any proxy"), standing == Standing::Disconnected);

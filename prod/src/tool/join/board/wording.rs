@@ -98,9 +98,7 @@ impl Phase {
             Standing::Unable => "Give the technical details on this page to the operators.",
         };
         let remedy = descriptor_advice(standing);
-        format!(
-            "{cause}{remedy} Until you take part, do not write, and withdraw your waiting messages: they would point to you."
-        )
+        format!("{cause}{remedy} Until you take part, your messages may come back unsent.")
     }
 }
 
@@ -142,12 +140,11 @@ fn descriptor_advice(standing: Standing) -> String {
 pub(super) const NEEDS_FINGERPRINT: &str = "Fingerprint needed";
 pub(super) const JUST_JOINED: &str = "You have just joined or returned, and a message that appears right after that \
      points to you. Wait at least until this notice is gone.";
-pub(super) const WAITING: &str = "Waiting for a round. While you take part, it goes out after a random delay. \
-     It expires if no round takes it. Withdraw it if rounds stall for long, because it would then hide among fewer members.";
+pub(super) const WAITING: &str = "Waiting for its round, which was drawn at random. If you miss that round, the message comes back unsent.";
 pub(super) const REPEATED: &str =
     "You have sent this text before. If others read both copies, they can narrow down who wrote it.";
-pub(super) const RETURNED: &str = "Not sent, because your computer slept while this message waited. Do not send it \
-     again at once: a message that appears just as you return points to you.";
+pub(super) const RETURNED: &str = "This text came back unsent. Do not send it again at once: a message that appears \
+     just as you return, or as rounds resume, points to you.";
 const UNREVEALED: &str =
     "It was not revealed, so you can send it again, but not just after you return or rounds resume.";
 
@@ -231,9 +228,11 @@ pub(super) fn outcome(
             "Not published, because it collided with another message or was garbled. Others may still have read it. \
              Do not send it again: that would narrow down who wrote it."
         }
-        (Outcome::Dropped, _) if interruption == Some(Interruption::Suspension) => RETURNED,
+        (Outcome::Dropped, _) if interruption == Some(Interruption::Suspension) => {
+            return format!("Not sent, because your computer slept while this message waited. {UNREVEALED}");
+        }
         (Outcome::Dropped, _) if is_withdrawn => return format!("Withdrawn. {UNREVEALED}"),
-        (Outcome::Dropped, _) => return format!("Not sent, because no round took it in time. {UNREVEALED}"),
+        (Outcome::Dropped, _) => return format!("Not sent, because you missed its round, or that round failed. {UNREVEALED}"),
         (Outcome::Unknown, _) if is_withdrawn => {
             "Outcome unknown. It had gone into a round before you withdrew it, so it may have been read and may \
              still appear. Sending it again would narrow down who wrote it."
