@@ -1,7 +1,7 @@
 //! An anonymous chat. It runs until Ctrl-C, because leaving early would reveal an author.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a terminal program")]
 
-use std::{env, io, time::Duration};
+use std::{env, io};
 use zipnet::{Config, Outcome, Publisher, Reader};
 
 #[tokio::main]
@@ -23,10 +23,8 @@ async fn chat() -> Result<(), Box<dyn std::error::Error>> {
     let (writer, runtime) = (publisher.clone(), tokio::runtime::Handle::current());
     std::thread::spawn(move || {
         for line in io::BufRead::split(io::stdin().lock(), b'\n').map_while(Result::ok) {
-            let sent = runtime.block_on(writer.send_within(line.trim_ascii_end(), Duration::from_secs(3600)));
-            match sent.map(|receipt| runtime.block_on(receipt).outcome) {
-                Ok(Outcome::Landed) => {}
-                Ok(outcome) => eprintln!("outcome: {}", outcome.name()),
+            match runtime.block_on(writer.send(line.trim_ascii_end())) {
+                Ok(receipt) => drop(runtime.spawn(report(receipt))),
                 Err(error) => eprintln!("failed to {error}"),
             }
         }
@@ -39,4 +37,11 @@ async fn chat() -> Result<(), Box<dyn std::error::Error>> {
     }
     reader.close().await?;
     Ok(())
+}
+
+async fn report(receipt: zipnet::Receipt) {
+    match receipt.await.outcome {
+        Outcome::Landed => {}
+        outcome => eprintln!("outcome: {}", outcome.name()),
+    }
 }

@@ -10,13 +10,17 @@ import zipnet
 
 
 async def write(publisher: zipnet.Publisher) -> None:
-    while line := await asyncio.to_thread(sys.stdin.buffer.readline):
-        try:
-            delivery = await (await publisher.send(line.rstrip(b"\r\n"), within=3600))
-            if delivery.outcome is not zipnet.Outcome.LANDED:
-                print("outcome:", delivery.outcome, file=sys.stderr)
-        except zipnet.SendError as error:
-            print(error, file=sys.stderr)
+    async with asyncio.TaskGroup() as outcomes:
+        while line := await asyncio.to_thread(sys.stdin.buffer.readline):
+            try:
+                outcomes.create_task(report(await publisher.send(line.rstrip(b"\r\n"))))
+            except zipnet.SendError as error:
+                print(error, file=sys.stderr)
+
+
+async def report(receipt: zipnet.Receipt) -> None:
+    if (outcome := (await receipt).outcome) is not zipnet.Outcome.LANDED:
+        print("outcome:", outcome, file=sys.stderr)
 
 
 async def read(reader: zipnet.Reader) -> None:

@@ -5,16 +5,14 @@ use std::ffi::OsString;
 use std::io::Read as _;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
+use tokio::sync::mpsc;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
-use zipnet_core::types::time::Time;
-use zipnet_link::host::{LATENESS_MAX, SUSPENSION_MIN};
 use zipnet_node::status::Status;
-use zipnet_transport::clock::Clock;
 use zipnet_transport::presence::just_joined;
 
 use crate::admin::{PENDING, Published};
@@ -25,6 +23,9 @@ use crate::{core_dumps, flags, lines, terminal};
 
 /// The default deadline of a message without a send delay.
 const WITHIN: Duration = Duration::from_secs(120);
+
+/// How many lines are handed over before the outcome of the first. The client's queue has room for more.
+const LINES_AHEAD_MAX: usize = 500;
 
 pub(crate) fn command() -> Command {
     let command = Command::new("publish")
@@ -51,7 +52,7 @@ pub(crate) fn command() -> Command {
         )
         .arg(
             flags::duration_option("within").help(
-                "Deadline for each message; after it, the message is not sent in any further round [default: 2m, and \
+                "Deadline for each message, counted again for each line that is ahead of it [default: 2m, and \
                  2m more for each round of the client's send delay]",
             ),
         );
@@ -75,40 +76,58 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         terminal::to_stderr(&format!("warning: {matter}"));
     }
     let params = status.parameters;
-    let (most, too_long) = (params.payload_bytes(), lines::too_long(&params));
+    let most = params.payload_bytes();
     if let Some(message) = one_message(matches, most)? {
         if message.len() > most {
-            return Err(too_long.into());
+            return Err(lines::too_long(&params).into());
         }
-        return Ok(u8::from(!publish(&folder, &params, message, matches).await?));
+        let queued = queue(&folder, message, matches, 0).await?;
+        return Ok(u8::from(!report(&folder, &params, queued, matches).await));
     }
-    let (mut input, mut all_landed, mut number) = (lines::of_stdin(most), true, 0_u64);
+
+    // Each line goes to the client at once. One that waited here for the outcome of another could be made to appear just
+    // as its author returns.
+    let (sender, mut receiver) = mpsc::channel(LINES_AHEAD_MAX);
+    let reporting = async {
+        let mut all_landed = true;
+        while let Some(queued) = receiver.recv().await {
+            all_landed &= report(&folder, &params, queued, matches).await;
+        }
+        all_landed
+    };
+    let (input, all_landed) = tokio::join!(queue_lines(&folder, &params, matches, sender), reporting);
+    input.map(|()| u8::from(!all_landed))
+}
+
+/// A message that the client has accepted.
+struct Queued {
+    /// Where the client gives its outcome.
+    path: String,
+    has_warned: bool,
+}
+
+async fn queue_lines(
+    folder: &Path,
+    params: &RoundParams,
+    matches: &ArgMatches,
+    waiting: mpsc::Sender<Queued>,
+) -> Result<(), CliError> {
+    let mut input = lines::of_stdin(params.payload_bytes());
+    let mut number = 0_u64;
     while let Some(line) = input.recv().await {
         number += 1;
         let line = line.with_context(|| format!("failed to read line {number} of standard input"))?;
-        let message = line.ok_or_else(|| format!("stopped at line {number}: {too_long}"))?;
+        let message = line.ok_or_else(|| format!("stopped at line {number}: {}", lines::too_long(params)))?;
 
-        let clock = Clock::start();
-        let started = SystemTime::now();
-        all_landed &= publish(&folder, &params, message, matches).await?;
-
-        // A waiting line would get a fresh deadline, and appear just as its author returns.
-        let asleep = clock.now().since(clock.awake());
-        let elapsed = clock.now().since(Time::default()).max(started.elapsed().unwrap_or_default());
-        if has_overslept(asleep, elapsed, within(matches, &status)) && !input.is_empty() {
-            bail!("stopped at line {}: the machine slept for longer than a message may wait", number + 1);
-        }
+        // The outcome of one more line may be awaited already.
+        let ahead = waiting.max_capacity() - waiting.capacity() + usize::from(number > 1);
+        let queued = queue(folder, message, matches, ahead as u32).await?;
+        waiting.send(queued).await.ok();
     }
     if number == 0 {
         bail!("nothing to publish: standard input is empty");
     }
-    Ok(u8::from(!all_landed))
-}
-
-/// Whether the machine has slept beyond a message's deadline. On a virtual machine, that shows only in an outcome that
-/// comes long after the deadline.
-fn has_overslept(asleep: Duration, elapsed: Duration, within: Duration) -> bool {
-    asleep > within.max(SUSPENSION_MIN) || elapsed > within.saturating_add(LATENESS_MAX)
+    Ok(())
 }
 
 /// Warns if the command runs in an SSH session. It cannot detect other kinds of remote use.
@@ -141,22 +160,30 @@ fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, Cli
     read.map(|_| Some(message)).path_context("failed to read", path)
 }
 
-/// Publishes one message and prints its outcome. True if it landed.
-async fn publish(
+/// Warns if the client has just joined, and returns whether it has.
+fn warn(status: &Status) -> bool {
+    just_joined(status).map(|warning| terminal::to_stderr(&format!("warning: {warning}"))).is_some()
+}
+
+/// Hands a message to the client. Its deadline also allows for the messages that are `ahead` of it.
+async fn queue(
     folder: &Path,
-    params: &RoundParams,
     message: Vec<u8>,
     matches: &ArgMatches,
-) -> Result<bool, CliError> {
+    ahead: u32,
+) -> Result<Queued, CliError> {
     // The client may have been absent since the previous line of the input.
     let status: Status = page(folder, "/status").await?;
-    let warn = |status: &Status| {
-        just_joined(status).map(|warning| terminal::to_stderr(&format!("warning: {warning}"))).is_some()
-    };
-    let mut has_warned = warn(&status);
-    let within = within(matches, &status);
+    let has_warned = warn(&status);
+
+    let within = within(matches, &status).saturating_mul(ahead + 1);
     let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
-    let path = format!("/publish/{}", queued.failed_to()?["request"]);
+    Ok(Queued { path: format!("/publish/{}", queued.failed_to()?["request"]), has_warned })
+}
+
+/// Waits for a message's outcome, and prints it. True if it landed.
+async fn report(folder: &Path, params: &RoundParams, queued: Queued, matches: &ArgMatches) -> bool {
+    let Queued { path, mut has_warned } = queued;
     let mut published = Published::named(PENDING);
     while published.outcome == PENDING {
         published = page(folder, &path).await.unwrap_or_else(|reason| {
@@ -183,7 +210,7 @@ async fn publish(
     match outcome {
         Some(Fate::Landed) => {}
         Some(Fate::Dropped) => terminal::to_stderr(
-            "note: no node could have read the message, so it is safe to publish it again, though not right after this machine has slept; zipnet status shows what the client is waiting for",
+            "note: no node could have read the message, so it is safe to publish it again, though not right after an absence or a stall; zipnet status shows what the client is waiting for",
         ),
         Some(Fate::Collided) if params.layout() == Layout::Coded => terminal::to_stderr(
             "note: the message was lost: its round was garbled, or overfull and not repeated to the end. It may \
@@ -195,20 +222,5 @@ async fn publish(
             );
         }
     }
-    Ok(outcome == Some(Fate::Landed))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn any_clock_can_show_a_long_sleep() {
-        for (asleep, elapsed, expected) in
-            [(0, 125, false), (60, 70, false), (121, 122, true), (0, 131, true)]
-        {
-            let found = has_overslept(Duration::from_secs(asleep), Duration::from_secs(elapsed), WITHIN);
-            assert_eq!(found, expected, "{asleep} s of {elapsed} s");
-        }
-    }
+    outcome == Some(Fate::Landed)
 }
