@@ -108,6 +108,7 @@ impl SendQueue {
 
     pub(super) fn resumed(&mut self) {
         self.awake_from = self.next_number;
+        self.timeline.resume();
     }
 
     pub(super) const fn add_uncounted(&mut self, uncounted: Duration) {

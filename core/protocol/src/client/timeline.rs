@@ -106,6 +106,11 @@ impl Timeline {
         Ok(())
     }
 
+    /// Forgets the least delayed header, because the length of a suspension is only an estimate.
+    pub const fn resume(&mut self) {
+        self.anchor = None;
+    }
+
     /// When the newest admitted ticks ended. `None` before the first round.
     #[must_use]
     pub fn last_end(&self) -> Option<Duration> {

@@ -277,3 +277,14 @@ fn no_ticks_cause_a_panic() {
     }
     assert!(member.0.machine.backlog().0 > 0);
 }
+
+#[test]
+fn a_jump_of_the_calendar_costs_no_round() {
+    let mut member = Member::new();
+    member.0.feed(Input::UncountedTime(Duration::from_hours(24)));
+    member.0.feed(Input::Resumed);
+
+    assert_eq!(member.in_time(START + 1), Cover);
+    member.send(6.5, 1);
+    assert_eq!(member.in_time(START + 2), Writes(1));
+}

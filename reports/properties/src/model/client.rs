@@ -287,7 +287,10 @@ impl Client {
                     *deadline = crate::time::earlier_by(*deadline, *time);
                 }
             }
-            Input::Resumed => self.letters.iter_mut().for_each(|letter| letter.was_suspended = true),
+            Input::Resumed => {
+                self.letters.iter_mut().for_each(|letter| letter.was_suspended = true);
+                self.moments.timeline.resume();
+            }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
             Input::SendDelay { rounds, seed } => self.moments.delay = Delay::new(*rounds, *seed),
             Input::Relays(relays) => self.traffic.relays.clone_from(relays),

@@ -14,7 +14,7 @@ use super::{Client, Letter};
 
 #[derive(Debug, Default)]
 pub(super) struct Moments {
-    timeline: Timeline,
+    pub(super) timeline: Timeline,
     pub(super) delay: Delay,
     /// The time that the client's clock has missed.
     pub(super) uncounted: Duration,
