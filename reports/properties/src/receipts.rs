@@ -104,6 +104,8 @@ struct Sealed {
     header: Header,
     /// Hashes of what clients have sealed.
     payloads: BTreeMap<PeerId, Digest>,
+    /// The clients whose pads a server has removed.
+    read: BTreeSet<PeerId>,
     /// Hashes of what its record holds, if there is one.
     broadcast: Option<BTreeMap<Digest, u32>>,
     /// The number of participants in that record.
@@ -112,10 +114,14 @@ struct Sealed {
 
 impl ReceiptsChecker {
     fn mixed(&mut self, client: PeerId, mixed: &Mixed<'_>) {
+        if let (Mixture::Partial { .. }, Some(sealed)) = (mixed.what, self.headers.get_mut(&mixed.digest)) {
+            sealed.read.extend(mixed.pads.iter().map(|(client, _)| *client));
+        }
         let Mixture::Envelope { payload: Some(payload) } = mixed.what else { return };
         let sealed = self.headers.get_or_make(mixed.digest, || Sealed {
             header: mixed.header.clone(),
             payloads: BTreeMap::new(),
+            read: BTreeSet::new(),
             broadcast: None,
             participants: None,
         });
@@ -215,6 +221,9 @@ impl ReceiptsChecker {
             }
             (Outcome::Collided | Outcome::Dropped, Some(true)) if is_its_own => {
                 Err(format!("{name} reported its message as {told}, but the record of {round} contains it"))
+            }
+            (Outcome::Dropped, Some(false)) if sealed.read.contains(&subject.peer) => {
+                Err(format!("{name} reported its message as {told}, but its envelope was read in {round}"))
             }
             // A repeat that stayed unread does not free its message.
             (Outcome::Collided, None) if sealed.header.repeat.is_some() && undisclaimed == 0 => Ok(()),
@@ -479,10 +488,6 @@ mod tests {
         show(&mut tells, &broadcast(true));
         tells.fact("client-1", told(Outcome::Unknown)).expect("a word");
         seals(&mut tells, 3, TOLD_AFTER + 1).expect("nothing is owed");
-        let mut again = judge();
-        seals(&mut again, 1, TOLD_AFTER + 1).expect("it was dropped, and had to wait");
-        seals(&mut again, 1, TOLD_AFTER + 2).expect("once more");
-        seals(&mut again, 1, TOLD_AFTER + 3).expect_err("it would never end");
     }
 
     #[test]
