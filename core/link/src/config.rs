@@ -313,7 +313,7 @@ impl Config {
         };
 
         let Reader { errors, mut warnings, derivations, .. } = reader;
-        // The descriptor's cadence is that of all clients, and any other has its own warning.
+        // The descriptor's cadence is that of all clients.
         if descriptor.as_ref().is_some_and(|descriptor| descriptor.client_settings.get(CADENCE).is_some()) {
             warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
         }
@@ -362,9 +362,7 @@ impl Config {
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
         let (config, mut warnings) = Self::from_env(Role::Client, env, build)?;
-        warnings.retain(|warning| {
-            !matches!(warning, Warning::Cadence { .. } | Warning::OverridesDescriptor { .. })
-        });
+        warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
         for warning in &mut warnings {
             if *warning == Warning::NoPins {
                 *warning = Warning::NoPinsToRead;

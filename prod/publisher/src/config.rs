@@ -89,7 +89,7 @@ impl Config {
 
     /// Takes the instance, its layout, addresses, pins, floors and client settings from a descriptor file, like
     /// `ZIPNET_DESCRIPTOR`. The pins then follow the operators' signed statements. Setters can add pins and raise floors,
-    /// but not lower them. A cadence or send delay that differs from the descriptor's applies, with a warning.
+    /// but not lower them. A cadence or send delay that differs from the descriptor's is an error.
     ///
     /// # Errors
     /// If the file cannot be read, or is not a valid descriptor.
@@ -251,14 +251,16 @@ impl Config {
     }
 
     /// Sends messages only in every n-th period, and cover traffic in the others. The default is the descriptor's, or else
-    /// 1. Another value causes a warning, because a cadence that few clients share can identify them. A reader ignores it.
+    /// 1. A cadence that few clients share can identify them, so a publisher does not connect with another than its
+    /// descriptor's. A reader ignores it.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
         if let Part::Client(part) = &mut self.node.part {
             part.cadence = rounds.get();
         }
         self.warnings.retain(|warning| !matches!(warning, NodeWarning::Cadence { .. }));
-        if !self.compare_with_descriptor(CADENCE, rounds.get()) && rounds.get() > 1 {
+        let described = self.node.descriptor.as_ref().and_then(|it| it.client_settings.get(CADENCE));
+        if described.is_none() && rounds.get() > 1 {
             self.warnings.push(NodeWarning::Cadence { cadence: rounds.get() });
         }
         self
@@ -269,7 +271,7 @@ impl Config {
     /// The default is the descriptor's, or else 0. All clients should have the same value. A reader ignores it.
     ///
     /// # Errors
-    /// If `rounds` exceeds 1,000.
+    /// If `rounds` exceeds 1,000, or differs from the descriptor's.
     pub fn send_delay(mut self, rounds: u32) -> Result<Self, Mistakes> {
         if rounds > SEND_DELAY_MOST {
             let expected = format!("a number of rounds from 0 to {SEND_DELAY_MOST}");
@@ -282,16 +284,14 @@ impl Config {
         if let Part::Client(part) = &mut self.node.part {
             part.send_delay = rounds;
         }
-        self.compare_with_descriptor(SEND_DELAY, rounds);
+        self.compare_with_descriptor(SEND_DELAY, rounds)?;
         Ok(self)
     }
 
-    /// Updates the warning about a value that differs from the descriptor's. Returns whether the descriptor has one.
-    fn compare_with_descriptor(&mut self, name: &'static str, value: u32) -> bool {
-        let Some(descriptor) = &self.node.descriptor else { return false };
-        self.warnings.retain(|warning| !matches!(warning, NodeWarning::OverridesDescriptor { variable, .. } if *variable == name));
-        self.warnings.extend(descriptor.client_settings.overridden(name, &value.to_string()));
-        descriptor.client_settings.get(name).is_some()
+    fn compare_with_descriptor(&self, name: &'static str, value: u32) -> Result<(), Mistakes> {
+        let settings = self.node.descriptor.as_ref().map(|descriptor| &descriptor.client_settings);
+        let error = settings.and_then(|settings| settings.contradiction(name, &value.to_string()));
+        error.map_or(Ok(()), |error| Err(Mistakes(vec![error])))
     }
 
     /// Presents quotes of the TDX guest that this program runs in, like `ZIPNET_ATTESTATION=tdx`. An instance that gates
@@ -496,20 +496,23 @@ impl Config {
     }
 
     /// Reports the warnings, and returns the node configuration of a publisher.
-    pub(crate) fn publisher(mut self) -> NodeConfig {
+    pub(crate) fn publisher(mut self) -> Result<NodeConfig, Mistakes> {
+        if let Part::Client(part) = &self.node.part {
+            self.compare_with_descriptor(CADENCE, part.cadence)?;
+        }
         self.warnings().iter().for_each(|warning| self.warn.tell(warning));
         if let Part::Client(part) = &mut self.node.part {
             // `ZIPNET_MESSAGE` is ignored: a publisher's messages come from `send`, which returns a receipt.
             part.message = None;
         }
-        self.node
+        Ok(self.node)
     }
 
     /// Like [`Self::publisher`], for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
         self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
         for warning in &self.warnings {
-            if matches!(warning, NodeWarning::Cadence { .. } | NodeWarning::OverridesDescriptor { .. }) {
+            if matches!(warning, NodeWarning::Cadence { .. }) {
                 continue;
             }
             let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
@@ -557,16 +560,14 @@ mod tests {
     }
 
     #[test]
-    fn setters_override_a_descriptor_with_a_warning() {
-        let config = Config::from_descriptor("../tests/fixtures/descriptor-3.json").unwrap();
-        let state = |config: &Config| {
-            let Part::Client(part) = &config.node.part else { panic!("a client has its part") };
-            (part.send_delay, part.cadence, config.warnings().len())
-        };
-        assert_eq!(state(&config), (3, 1, 0));
-        let config = config.send_delay(0).unwrap().cadence(NonZeroU32::new(2).unwrap());
-        assert_eq!(state(&config), (0, 2, 2));
-        assert_eq!(state(&config.send_delay(3).unwrap().cadence(NonZeroU32::MIN)), (3, 1, 0));
+    fn setters_cannot_contradict_a_descriptor() {
+        let config = || Config::from_descriptor("../tests/fixtures/descriptor-3.json").unwrap();
+        config().send_delay(3).unwrap().cadence(NonZeroU32::MIN).publisher().unwrap();
+
+        let error = config().send_delay(0).unwrap_err().to_string();
+        assert!(error.starts_with("ZIPNET_SEND_DELAY=0 is invalid: expected 3"), "{error}");
+        let error = config().cadence(NonZeroU32::new(2).unwrap()).publisher().unwrap_err().to_string();
+        assert!(error.starts_with("ZIPNET_CADENCE=2 is invalid: expected 1"), "{error}");
     }
 
     #[test]

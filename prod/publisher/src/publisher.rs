@@ -90,7 +90,7 @@ impl Publisher {
             _ => {}
         };
         let (warn, trust) = (config.warn.clone(), config.trust.clone());
-        let config = config.publisher();
+        let config = config.publisher()?;
         let instance = config.instance.name().to_owned();
         let running = Running::start(
             |homes| {

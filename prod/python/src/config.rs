@@ -67,9 +67,9 @@ impl Config {
             config = config.cadence(count("cadence", value)?);
         }
         if let Some(value) = send_delay {
-            let delayed = u32::try_from(value).ok().and_then(|rounds| config.send_delay(rounds).ok());
+            let rounds = u32::try_from(value).ok().filter(|rounds| *rounds <= 1_000);
             let invalid = || errors::config(format!("send_delay must be from 0 to 1000, not {value}"));
-            config = delayed.ok_or_else(invalid)?;
+            config = config.send_delay(rounds.ok_or_else(invalid)?).map_err(errors::config)?;
         }
         if let Some(text) = listen {
             let invalid =

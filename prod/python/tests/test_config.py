@@ -115,10 +115,11 @@ async def test_sending_needs_a_connection():
         await zipnet.Publisher(zipnet.Config("acme.test")).send("hello")
 
 
-def test_only_another_send_delay_than_the_descriptors_warns() -> None:
+def test_another_send_delay_than_the_descriptors_is_an_error() -> None:
     path = Path(__file__).parents[2] / "tests/fixtures/descriptor-3.json"
-    for delay, count in ((None, 0), (3, 0), (0, 1)):
-        assert len(zipnet.Config.from_descriptor(path, send_delay=delay).warnings) == count
+    assert not zipnet.Config.from_descriptor(path, send_delay=3).warnings
+    with pytest.raises(zipnet.ConfigError, match="expected 3, as in the descriptor"):
+        zipnet.Config.from_descriptor(path, send_delay=0)
 
 
 def test_the_layout_sets_the_message_limit():

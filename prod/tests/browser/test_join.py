@@ -526,7 +526,7 @@ class Join(unittest.TestCase):
     def test_the_service_runs_the_same_member(self):
         """A stand-in for systemctl runs the unit's command. systemd checks the unit, if it is installed."""
         home, tools = "dave 100%", mock_systemctl()
-        arguments = ["join", DESCRIPTOR, "--install-service", "--send-delay", "7"]
+        arguments = ["join", DESCRIPTOR, "--install-service", "--send-delay", "1"]
         self.assertIn("leave out --install-service", zipnet(*arguments, home=home, code=1, path="/nonexistent"))
         printed = zipnet(*arguments, home=home, path=f"{tools}:{os.defpath}")
         self.addCleanup(os.kill, int((OUT / home / "pid").read_text()), signal.SIGTERM)
@@ -534,7 +534,7 @@ class Join(unittest.TestCase):
         expect(page.get_by_role("heading", level=1)).to_have_text("readers.club")
         [unit] = (OUT / home / ".config/systemd/user").iterdir()
         self.assertIn(f"disable --now {unit.stem}", printed)
-        self.assertIn('"--send-delay" "7"', unit.read_text())
+        self.assertIn('"--send-delay" "1"', unit.read_text())
         self.assertNotIn("--keep", unit.read_text())
         if shutil.which("systemd-analyze"):
             done = subprocess.run(["systemd-analyze", "verify", shutil.copy(unit, tools)], capture_output=True)

@@ -1,4 +1,4 @@
-//! The settings that a descriptor supplies. Local settings can override its client settings, and only tighten the rest.
+//! The settings that a descriptor supplies. Local settings can only raise its floors and add to its pins.
 
 use std::collections::BTreeMap;
 
@@ -40,8 +40,8 @@ pub(super) fn apply(
     }
     if role == Role::Client {
         for (variable, value) in descriptor.client_settings.iter() {
-            match variables.get(variable) {
-                Some(own) => warnings.extend(descriptor.client_settings.overridden(variable, own)),
+            match variables.get(variable).map(|own| descriptor.client_settings.contradiction(variable, own)) {
+                Some(error) => variables.errors.extend(error),
                 None => drop(variables.env.insert(variable.to_owned(), value.to_owned())),
             }
         }
@@ -179,14 +179,15 @@ mod tests {
     }
 
     #[test]
-    fn an_own_client_setting_applies_with_a_warning() {
-        let variables = [(DESCRIPTOR, "acme.json"), (SEND_DELAY, "0")];
-        let mut env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        read_files(&mut env, |_| Ok(with_settings().text())).unwrap();
-        let (config, warnings) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
-        assert!(matches!(config.part, Part::Client(ClientPart { send_delay: 0, .. })));
-        let [warning] = &warnings[..] else { panic!("{warnings:?}") };
-        assert!(warning.to_string().starts_with("ZIPNET_SEND_DELAY=0 overrides the descriptor's 3"));
+    fn a_differing_client_setting_is_an_error() {
+        for (variable, value, described) in
+            [(SEND_DELAY, "0", "3"), (CADENCE, "2", "1"), (KEY_LIFETIME, "1h", "15m")]
+        {
+            let error = client(&with_settings(), &[(variable, value)]).unwrap_err();
+            let expected =
+                format!("{variable}={value} is invalid: expected {described}, as in the descriptor");
+            assert!(error.starts_with(&expected), "{error}");
+        }
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub struct Descriptor {
     pub attestation: Option<Required>,
     /// The base URLs of archives.
     pub archives: Vec<String>,
-    /// What a client uses unless it has a value of its own.
+    /// What every client uses.
     pub client_settings: ClientSettings,
 }
 

@@ -66,8 +66,6 @@ pub enum Warning {
     Unattested,
     /// The descriptor's `parameters` have a field that is not a parameter of its layout.
     MisplacedField { field: String },
-    /// A client has its own value for one of the descriptor's client settings.
-    OverridesDescriptor { variable: &'static str, value: String, described: String },
 }
 
 impl fmt::Display for Warning {
@@ -164,11 +162,6 @@ impl fmt::Display for Warning {
                 f,
                 "{variable} is below the descriptor's floor of {floor}, which applies instead: only a new \
                  descriptor can lower it"
-            ),
-            Self::OverridesDescriptor { variable, value, described } => write!(
-                f,
-                "{variable}={value} overrides the descriptor's {described}: a value that few clients share can \
-                 identify an author; leave it unset"
             ),
             Self::Unattested => f.write_str(
                 "the descriptor requires attested servers, and clients decline a round with any other: set \

@@ -42,7 +42,7 @@ class Config:
     - `cadence`: send only in every n-th round. A cadence or floor that few
       clients share can identify them.
     - `send_delay`: the mean number of rounds that a message waits at random. The default is the
-      descriptor's, or else 0. Overriding the descriptor's delay or cadence causes a warning.
+      descriptor's, or else 0. A delay or cadence that differs from the descriptor's is an error.
     - `listen`: the local UDP address, by default "[::]:0".
     - `proxy`: connect only through this proxy, such as "socks5://127.0.0.1:9050" for Tor.
     - `state_dir`: a folder for peer addresses and operator statements.

@@ -1,4 +1,4 @@
-//! The settings that all clients of an instance should have, because an unusual value can identify an author.
+//! The settings that all clients of an instance must have, because an unusual value can identify an author.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use zipnet_facts::{VARIABLES, Variable, deployment, duration};
 
 use super::Unreadable;
 use crate::config::reader::Reader;
-use crate::config::{Derivations, Warning, parse_duration};
+use crate::config::{ConfigError, Derivations, parse_duration};
 
 /// The client settings in a descriptor, by variable. Each value is valid, and has its canonical spelling.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -106,12 +106,18 @@ impl ClientSettings {
         Ok(())
     }
 
-    /// The warning for a client whose own value differs from the descriptor's.
+    /// The error for a client whose own value differs from the descriptor's. An invalid value has none.
     #[must_use]
-    pub fn overridden(&self, variable: &'static str, value: &str) -> Option<Warning> {
-        let (described, value) =
-            (self.get(variable)?.to_owned(), canonical(Variable::named(variable)?, value)?);
-        (value != described).then_some(Warning::OverridesDescriptor { variable, value, described })
+    pub fn contradiction(&self, variable: &'static str, value: &str) -> Option<ConfigError> {
+        let described = self.get(variable)?;
+        (canonical(Variable::named(variable)?, value)? != described).then(|| ConfigError::Invalid {
+            variable,
+            value: value.to_owned(),
+            expected: format!(
+                "{described}, as in the descriptor, or leave it unset; a value that few clients share can identify \
+                 an author"
+            ),
+        })
     }
 }
 

@@ -220,7 +220,7 @@ impl Description {
     pub(crate) fn take_client_settings(&mut self) {
         let carried = &self.descriptor.client_settings;
         for variable in SHARED.map(|shared| shared.variable) {
-            if self.settings.get(variable).is_none_or(|own| carried.overridden(variable, own).is_some()) {
+            if self.settings.get(variable).is_none_or(|own| carried.contradiction(variable, own).is_some()) {
                 self.settings.extend(carried.get(variable).map(|value| (variable, value.to_owned())));
             }
         }

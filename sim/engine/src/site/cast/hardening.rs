@@ -208,7 +208,14 @@ impl Cast {
         let is_joined = |deployment| env.get(INSTANCE) == Some(&instance_of(deployment));
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
         let revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
-        let mut files = vec![(DESCRIPTOR, self.descriptor(home, &revision, params, address).text())];
+        let mut descriptor = self.descriptor(home, &revision, params, address);
+        // A client with other settings comes with a descriptor that has them, as `zipnet deployment set` writes both.
+        if self.get(node).role == Role::Client && !descriptor.client_settings.is_empty() {
+            for (variable, value) in env {
+                drop(descriptor.client_settings.set(variable, value));
+            }
+        }
+        let mut files = vec![(DESCRIPTOR, descriptor.text())];
         if let Some(admitted) = self.allow_list(node, Role::Client) {
             let pending = self.pending_clients(node);
             files.push((ALLOWED_CLIENTS, ClientList { counted: &admitted - &pending, pending }.to_string()));
