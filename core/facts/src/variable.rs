@@ -330,7 +330,8 @@ variables! {
     KEY_LIFETIME = "ZIPNET_KEY_LIFETIME", &[Role::Server, Role::Client], Holds::Time, Unset::Value("24h"),
         "Age at which a round key is replaced, from 2m to 24h; a stolen key opens the rounds of that time",
         [Fixed("15m"), Shared, Raising, Restart, Description];
-    FOLD_DEADLINE = "ZIPNET_FOLD_DEADLINE", AGGREGATOR_ONLY, Holds::Time, Unset::Value("2s"),
+    FOLD_DEADLINE = "ZIPNET_FOLD_DEADLINE", AGGREGATOR_ONLY, Holds::Time,
+        Unset::Words("2/3 of the round period, from 2s to 6s"),
         "How long the aggregator collects envelopes in each round",
         [Default, Shared, Never, Restart, Node];
     HISTORY_DAYS = "ZIPNET_HISTORY_DAYS", AGGREGATOR_ONLY, Holds::Count { most: 3_650 }, Unset::Nothing,

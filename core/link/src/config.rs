@@ -205,7 +205,7 @@ impl ServerPart {
 #[derive(Clone, Debug)]
 pub struct AggregatorPart {
     /// `ZIPNET_FOLD_DEADLINE`.
-    pub fold_deadline: Duration,
+    pub fold_deadline: Option<Duration>,
     /// `ZIPNET_SERVERS`: trusted servers.
     pub pins: BTreeSet<PeerId>,
     /// `ZIPNET_RELAYS`: the relays that it delegates to.

@@ -132,7 +132,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         format: Format::default(),
         part: Part::Aggregator(AggregatorPart {
             history: None,
-            fold_deadline: Duration::from_secs(60),
+            fold_deadline: Some(Duration::from_secs(60)),
             pins: BTreeSet::from([server.peer()]),
             relays: BTreeSet::new(),
             relay_of: Vec::new(),

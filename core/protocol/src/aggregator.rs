@@ -25,6 +25,7 @@ use self::absences::Absences;
 use self::allow_list::AllowList;
 use self::countersignatures::Forwarder;
 use self::delegating::{Relays, listeners};
+pub use self::fold_timer::{FOLD_DEADLINE_MIN, fold_deadline_at};
 pub(crate) use self::live_round::LiveRound;
 pub(crate) use self::record_store::RecordStore;
 use self::replicas::Replicas;
@@ -87,8 +88,8 @@ pub struct Config {
     /// The trusted servers that the previous process stored.
     pub believed: TrustedServers,
     /// How long a fold waits for missing envelopes after its header arrives. It is extended if the participant floor is
-    /// reached late, or while envelopes keep arriving.
-    pub fold_deadline: Duration,
+    /// reached late, or while envelopes keep arriving. `None`: it [follows from the period](fold_deadline_at).
+    pub fold_deadline: Option<Duration>,
     /// The resend interval: the delay before an unanswered message is sent again.
     pub resend: Duration,
     /// How long a registered client may be unlinked before it is removed from the registry.

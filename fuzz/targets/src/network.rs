@@ -156,7 +156,7 @@ impl Node {
                     pins: vec![],
                     bootstrap: vec![],
                     believed: aggregator::TrustedServers::default(),
-                    fold_deadline: Duration::from_secs(2),
+                    fold_deadline: Some(Duration::from_secs(2)),
                     resend: RESEND,
                     expire_after: Duration::from_secs(60),
                 };

@@ -111,7 +111,7 @@ pub(crate) fn settings(config: &Config) -> BTreeMap<String, u64> {
             (MIN_SERVERS, part.floors.servers.unwrap_or(0).into()),
             (FIRST_VOTERS, part.first_voters.into()),
         ]),
-        Part::Aggregator(part) => settings.push((FOLD_DEADLINE, millis(part.fold_deadline))),
+        Part::Aggregator(part) => settings.extend(part.fold_deadline.map(|it| (FOLD_DEADLINE, millis(it)))),
         Part::Client(_) | Part::Reader(_) => {}
     }
     // Only sizes are numbers. Their names show the layout.

@@ -114,7 +114,7 @@ fn defaults_are_those_of_the_contract() {
     let mut all = env(&[(INSTANCE, "acme.mainnet"), (SECRET, HEX)]);
     let (config, warnings) = Config::from_env(Role::Aggregator, &all, Build::CURRENT).expect("complete");
     let Part::Aggregator(part) = config.part else { panic!("an aggregator has its part") };
-    assert_eq!((part.fold_deadline, part.pins.len()), (Duration::from_secs(2), 0));
+    assert_eq!((part.fold_deadline, part.pins.len()), (None, 0));
     assert_eq!(warnings, [Warning::NobodyToBelieve]);
 
     all.remove(SECRET);

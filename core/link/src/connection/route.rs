@@ -5,6 +5,7 @@
 use core::fmt;
 use core::time::Duration;
 
+use zipnet_core::aggregator::FOLD_DEADLINE_MIN;
 use zipnet_core::types::time::Time;
 
 /// How long a dial tries only UDP.
@@ -87,14 +88,13 @@ impl fmt::Display for Route {
 }
 
 impl Path {
-    /// The whole seconds of `ZIPNET_FOLD_DEADLINE` that a client on this path needs, if the default is too short.
+    /// The whole seconds of `ZIPNET_FOLD_DEADLINE` that a client on this path needs, if the default can be too short.
     ///
     /// A header and its envelope take one round trip, TCP's slow start a second one, and a lost packet two more.
     #[must_use]
     pub(crate) fn fold_deadline_needed(&self) -> Option<u128> {
-        const DEFAULT_SECONDS: u128 = 2;
         let seconds = (self.round_trip.as_millis() * 4).div_ceil(1_000);
-        (seconds > DEFAULT_SECONDS).then_some(seconds)
+        (seconds > FOLD_DEADLINE_MIN.as_secs().into()).then_some(seconds)
     }
 }
 

@@ -8,7 +8,11 @@ use core::time::Duration;
 
 use crate::types::time::Time;
 
-/// The longest extension, in fold deadlines. With the defaults, that leaves 7 s of the round deadline to the servers.
+/// The shortest fold deadline that follows from a period.
+pub const FOLD_DEADLINE_MIN: Duration = Duration::from_secs(2);
+/// The longest one. It is four round trips of a member on Tor.
+const FOLD_DEADLINE_MAX: Duration = Duration::from_secs(6);
+/// The longest extension, in fold deadlines.
 const EXTENSION_MAX: u32 = 3;
 /// After a finalized round, a reduced limit grows by the fold deadline divided by this.
 const RECOVERY: u32 = 32;
@@ -16,6 +20,12 @@ const RECOVERY: u32 = 32;
 const BATCHES: usize = 100;
 /// The minimum size of a batch.
 const BATCH_MIN: usize = 4;
+
+/// The fold deadline of an aggregator without that setting. It leaves a third of the period to the servers.
+#[must_use]
+pub fn fold_deadline_at(period: Duration) -> Duration {
+    part(period.saturating_mul(2), 3).clamp(FOLD_DEADLINE_MIN, FOLD_DEADLINE_MAX)
+}
 
 /// The end of one round's fold.
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +57,10 @@ impl FoldTimer {
         } else {
             part(previous.extension, 2)
         });
+    }
+
+    pub(super) const fn fold_deadline(&self) -> Duration {
+        self.fold_deadline
     }
 
     pub(super) const fn ends_at(&self) -> Time {
@@ -106,6 +120,13 @@ mod tests {
             timer.update(at(0), 2, eligible);
             timer.update(at(now), folded, eligible);
             assert_eq!(timer.ends_at(), at(end), "{folded} of {eligible} at {now} ms");
+        }
+    }
+
+    #[test]
+    fn the_default_deadline_follows_the_period() {
+        for (period, deadline) in [(1, 2_000), (3_000, 2_000), (7_500, 5_000), (30_000, 6_000)] {
+            assert_eq!(fold_deadline_at(Duration::from_millis(period)).as_millis(), deadline);
         }
     }
 

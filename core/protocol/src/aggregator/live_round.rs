@@ -7,7 +7,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use core::time::Duration;
 
-use super::fold_timer::FoldTimer;
+use super::fold_timer::{FoldTimer, fold_deadline_at};
 use super::participants::Participants;
 use super::{TURNOUT_PACE, Waiting};
 use crate::checks::{Check, Checks};
@@ -71,9 +71,13 @@ impl LiveRound {
         refused: Bitmap,
         previous: Option<&Self>,
         now: Time,
-        fold_deadline: Duration,
+        fold_deadline: Option<Duration>,
     ) -> Self {
         let (shown, header) = (ShownHeader::new(&live), live.header);
+        // Only a first header names the period.
+        let inherited = previous.filter(|_| header.repeat.is_some()).map(|it| it.timer.fold_deadline());
+        let fold_deadline =
+            fold_deadline.or(inherited).unwrap_or_else(|| fold_deadline_at(header.ticks().period()));
         let mut timer = FoldTimer::new(now, fold_deadline);
         if let Some(previous) = previous {
             timer.follow(&previous.timer, header.previous.round >= previous.header.round);

@@ -21,7 +21,7 @@ fn folding() -> (Aggregator<Strict>, Committee) {
         pins: vec![],
         bootstrap: vec![],
         believed: TrustedServers::default(),
-        fold_deadline: Duration::from_secs(2),
+        fold_deadline: Some(Duration::from_secs(2)),
         resend: Duration::from_secs(1),
         expire_after: Duration::from_secs(60),
     };

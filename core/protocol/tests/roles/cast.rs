@@ -285,7 +285,7 @@ impl Cast {
             pins: vec![],
             bootstrap: vec![],
             believed: aggregator::TrustedServers::default(),
-            fold_deadline: Duration::from_secs(2),
+            fold_deadline: Some(Duration::from_secs(2)),
             resend: RESEND,
             expire_after: Duration::from_secs(60),
         }

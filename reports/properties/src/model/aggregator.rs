@@ -84,6 +84,7 @@ struct Fold {
     header: Header,
     digest: Digest,
     since: Time,
+    deadline: core::time::Duration,
     clients: Option<ClientRegistry>,
     refused: BTreeSet<u32>,
     heard: BTreeSet<u32>,
@@ -396,16 +397,21 @@ impl Aggregator {
         }
         let refused = live.signatures.iter().flat_map(|one| one.refused.iter_ones()).collect();
         let previous = log.fold.take();
+        let of_period = header.ticks().period().saturating_mul(2) / 3;
+        let inherited = previous.as_ref().filter(|_| header.repeat.is_some()).map(|fold| fold.deadline);
+        let [least, most] = [2, 6].map(core::time::Duration::from_secs);
+        let deadline = self.config.fold_deadline.or(inherited).unwrap_or(of_period.clamp(least, most));
         log.fold = is_own.then(|| Fold {
             header: header.clone(),
             digest,
             since: turn.now,
+            deadline,
             clients: None,
             refused,
             heard: BTreeSet::new(),
             envelopes: Envelopes::default(),
             declined: BTreeMap::new(),
-            turnout_at: turn.now.after(self.config.fold_deadline),
+            turnout_at: turn.now.after(deadline),
             turnout: None,
             forwarded_at: None,
             paths: BTreeMap::new(),
@@ -445,7 +451,7 @@ impl Aggregator {
                     fold.clients = Some(pinned.clone());
                     fold.shows(self.clients.keys(), turn)?;
                 }
-                fold.is_late = fold.since.after(self.config.fold_deadline) <= turn.now;
+                fold.is_late = fold.since.after(fold.deadline) <= turn.now;
                 let eligible = (fold.header.clients.count as usize).saturating_sub(fold.refused.len());
                 let folded = turn.jobs().find_map(|job| {
                     if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }
@@ -463,7 +469,7 @@ impl Aggregator {
                     heard if heard == eligible => turn.at(turn.now, has_ended, "end the fold"),
                     _ => {
                         let floor_at = *fold.floor_at.get_or_insert(turn.now);
-                        extension::check_end(turn, fold.since, floor_at, self.config.fold_deadline, has_ended)
+                        extension::check_end(turn, fold.since, floor_at, fold.deadline, has_ended)
                     }
                 }
             }

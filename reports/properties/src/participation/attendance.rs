@@ -89,7 +89,8 @@ impl Attendance {
             Seen::Delayed(delay) => self.delayed(now, subject, delay),
             Seen::Configured(config) => {
                 if let Part::Aggregator(part) = &config.part {
-                    self.fold_deadline = self.fold_deadline.into_iter().chain([part.fold_deadline]).min();
+                    let deadline = part.fold_deadline.unwrap_or(zipnet_core::aggregator::FOLD_DEADLINE_MIN);
+                    self.fold_deadline = self.fold_deadline.into_iter().chain([deadline]).min();
                 }
             }
             Seen::Fact(Fact::RoundOpened { .. }) => self.has_rounds = true,

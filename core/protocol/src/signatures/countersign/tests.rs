@@ -351,7 +351,7 @@ fn the_aggregator_relays_countersignatures_only_to_clients_that_ask() {
         pins: cast.voters().into_iter().collect(),
         bootstrap: vec![],
         believed: aggregator::TrustedServers::default(),
-        fold_deadline: RESEND,
+        fold_deadline: Some(RESEND),
         resend: RESEND,
         expire_after: RESEND,
     };

@@ -7,7 +7,7 @@ use zipnet_core::layout::coded::Code;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
 use zipnet_facts::deployment::{BUSY_HOURS, Load, send_delay_at};
-use zipnet_facts::variable::{FOLD_DEADLINE, KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
+use zipnet_facts::variable::{KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::Tuning;
 use zipnet_reports::words::counted_len;
@@ -70,11 +70,10 @@ impl Rounds {
         Self { params: description.descriptor.params, period_s: period(&description.settings).as_secs_f64() }
     }
 
-    /// The kbit/s with which an envelope arrives within the default fold deadline. This peak rate does not depend on the
+    /// The kbit/s with which an envelope arrives within the shortest default fold deadline. This peak rate does not depend on the
     /// period, and also holds for a repeat, which has a whole vector and a fold of its own.
     pub(crate) fn uplink_kbit_s(self) -> u64 {
-        let deadline = Variable::named(FOLD_DEADLINE).and_then(Variable::default).and_then(parse_duration);
-        let seconds = deadline.expect("the fold deadline has a default").as_secs_f64() * SENDING_SHARE;
+        let seconds = zipnet_core::aggregator::FOLD_DEADLINE_MIN.as_secs_f64() * SENDING_SHARE;
         let bytes = (self.params.vector_bytes() as f64 + ENVELOPE_FIELD_BYTES) * PER_VECTOR_BYTE;
         ((bytes * 8.0 / 1e3 / seconds / UPLINK_STEP_KBIT_S).ceil() * UPLINK_STEP_KBIT_S) as u64
     }

@@ -76,7 +76,7 @@ fn of_role(config: &Config) -> Vec<(&'static str, String)> {
         ],
         Part::Aggregator(part) => vec![
             (var::STRANGERS_MAX, config.strangers_max.to_string()),
-            (var::FOLD_DEADLINE, time(part.fold_deadline)),
+            (var::FOLD_DEADLINE, join(part.fold_deadline.map(time))),
             (var::HISTORY_DAYS, join(part.history.map(time))),
             (var::SERVERS, join(&part.pins)),
             (var::RELAYS, join(&part.relays)),
