@@ -63,7 +63,7 @@ class Cluster:
             *("docker", "run", "--rm", "--network=none", f"--volume={self.folder}:/out", self.images["server-1"]),
             *("zipnet", "init", "/out/deployment", "--instance=faults.test", f"--layout={layout}"),
             *(f"--servers={servers}", f"--aggregators={aggregators}", f"--clients={len(CLIENTS)}"),
-            *(f"--min-participants={FLOOR}", "--send-delay=3"),
+            *(f"--min-participants={FLOOR}", "--send-delay=3", "--round-period=1s"),
         )
 
     def create_network(self) -> None:
@@ -89,8 +89,6 @@ class Cluster:
         else:
             volumes.append(f"{deployment}/{node}:/etc/zipnet:ro")
             command = f"cd /etc/zipnet; exec zipnet-{node.split('-')[0]} --config node.env"
-        if node in SERVERS:
-            environment["ZIPNET_ROUND_PERIOD"] = "1s"
         if node in SERVERS + AGGREGATORS:
             environment["ZIPNET_AUDIT_LOG"] = "/out"
         if node in SERVERS + AGGREGATORS + READERS:

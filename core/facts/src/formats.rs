@@ -63,14 +63,14 @@ pub const RECEIPT: Format<'static> = Format::new("receipt", 1);
 pub const EVIDENCE: Format<'static> = Format::new("evidence", 1);
 /// TDX release manifests. One without `rtmr0` and `grace_until` is still written as version 1.
 pub const MANIFEST: Format<'static> = Format::new("manifest", 2).reads_from(1);
-/// Instance descriptors. One without client settings is still written as version 2, or as 1 for the slot layout.
-pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 3).reads_from(1);
+/// Instance descriptors. Each is written in the oldest version that can hold it.
+pub const DESCRIPTOR: Format<'static> = Format::new("descriptor", 4).reads_from(1);
 /// Operator statements: in their own files, in descriptors and in state folders.
 pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 /// Files of `zipnet descriptor history`.
 pub const HISTORY: Format<'static> = Format::new("history", 1);
 /// `deployment.toml`, and the requests of `zipnet deployment`.
-pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 2).reads_from(1);
+pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 3).reads_from(1);
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));

@@ -144,6 +144,8 @@ pub enum Input {
     /// Messages go only into rounds whose header requires at least this many participants (`ZIPNET_MIN_PARTICIPANTS`).
     /// Other rounds get cover traffic.
     ParticipantFloor(u32),
+    /// The round period in the descriptor. Without this, the client believes the headers.
+    RoundPeriod(Duration),
     /// Delays each later message by a random number of ticks.
     SendDelay {
         /// The mean of that number (`ZIPNET_SEND_DELAY`).
@@ -185,6 +187,7 @@ impl fmt::Debug for Input {
             Self::UncountedTime(time) => write!(f, "UncountedTime({time:?})"),
             Self::Expire { request } => write!(f, "Expire({request:?})"),
             Self::ParticipantFloor(floor) => write!(f, "ParticipantFloor({floor})"),
+            Self::RoundPeriod(period) => write!(f, "RoundPeriod({period:?})"),
             Self::SendDelay { rounds, .. } => write!(f, "SendDelay({rounds})"),
             Self::RequireCountersignatures => f.write_str("RequireCountersignatures"),
             Self::Relays(relays) => write!(f, "Relays({relays:?})"),
@@ -459,6 +462,7 @@ impl<C: Checks> Client<C> {
                 return self.check();
             }
             Input::ParticipantFloor(floor) => self.participant_floor = floor,
+            Input::RoundPeriod(period) => self.queue.timeline.describe(period),
             Input::SendDelay { rounds, mut seed } => {
                 self.delay = Delay::new(rounds, seed);
                 seed.zeroize();
@@ -648,7 +652,7 @@ impl<C: Checks> Client<C> {
     /// Whether a confirmed record lists this client, for a round that it has sealed recently and since any suspension.
     #[must_use]
     pub fn is_recently_included(&self, now: Time) -> bool {
-        self.inclusions.has_recent(now)
+        self.inclusions.has_recent(now, self.queue.timeline.period())
     }
 
     /// How many confirmed records in a row lack this client, although it sealed an envelope for their rounds.

@@ -104,8 +104,7 @@ class Join(unittest.TestCase):
 
     def node(self, name):
         command = [BIN / f"zipnet-{name.split('-')[0]}", "--config", "node.env"]
-        # Short rounds soon exceed the 64 records that the aggregator keeps.
-        faster = {"server": {"ZIPNET_ROUND_PERIOD": "300ms"}, "aggregator": {"ZIPNET_FOLD_DEADLINE": "300ms"}}
+        faster = {"server": {}, "aggregator": {"ZIPNET_FOLD_DEADLINE": "300ms"}}
         variables = {"ZIPNET_LISTEN": f"{HOST}:0"} if "client" in name else faster[name.split("-")[0]]
         if "client" not in name:
             port = 4104 if "aggregator" in name else 4100 + int(name[-1])

@@ -20,6 +20,7 @@ impl Machines {
         release: &'static dyn Release,
         releases: Releases,
     ) {
+        self.cast.omit_round_period();
         let acts = scenario.steps.iter().flat_map(|step| &step.acts);
         let liars = acts.filter_map(|act| match &act.verb {
             Do::Lie { node, .. } | Do::Upgrade { node, apply: Apply::Drifted, .. } => Some(&node.0),

@@ -6,14 +6,14 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{PeerId, Role, UniqueId};
 use zipnet_facts::variable::{
     ATTESTATION, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
-    REQUIRE_COUNTERSIGNATURES, UNIVERSE,
+    REQUIRE_COUNTERSIGNATURES, ROUND_PERIOD, UNIVERSE,
 };
 
 use super::files::content;
 use super::mistake::{ConfigError, Warning};
 use super::parameters::{PARAMETER_VARIABLES, parameter_settings};
 use super::value::parse_key;
-use crate::config::descriptor::Descriptor;
+use crate::config::descriptor::{ClientSettings, Descriptor};
 
 /// Reads the descriptor, if one is set, and writes its values into the variables.
 ///
@@ -37,13 +37,11 @@ pub(super) fn apply(
     variables.fix_parameters(&descriptor.params);
     if role == Role::Server {
         warnings.extend(variables.follow_as_server(&descriptor));
+        variables.share(ROUND_PERIOD, &descriptor.client_settings);
     }
     if role == Role::Client {
-        for (variable, value) in descriptor.client_settings.iter() {
-            match variables.get(variable).map(|own| descriptor.client_settings.contradiction(variable, own)) {
-                Some(error) => variables.errors.extend(error),
-                None => drop(variables.env.insert(variable.to_owned(), value.to_owned())),
-            }
+        for variable in ClientSettings::variables() {
+            variables.share(variable.name, &descriptor.client_settings);
         }
         variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
         if let Some(floor) = descriptor.min_servers {
@@ -83,6 +81,16 @@ impl Variables<'_> {
                 self.errors.push(ConfigError::Invalid { variable, value: set, expected });
             }
             None => drop(self.env.insert(variable.to_owned(), value.to_owned())),
+        }
+    }
+
+    /// Like [`Self::fix`] for a client setting, if the descriptor has it.
+    fn share(&mut self, variable: &'static str, settings: &ClientSettings) {
+        match self.get(variable).map(|own| settings.contradiction(variable, own)) {
+            Some(error) => self.errors.extend(error),
+            None => {
+                self.env.extend(settings.get(variable).map(|value| (variable.to_owned(), value.to_owned())))
+            }
         }
     }
 
@@ -187,6 +195,20 @@ mod tests {
             let expected =
                 format!("{variable}={value} is invalid: expected {described}, as in the descriptor");
             assert!(error.starts_with(&expected), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_server_has_the_period_of_its_descriptor() {
+        let mut descriptor = with_settings();
+        descriptor.client_settings.set(ROUND_PERIOD, "7.5s").unwrap();
+        for (own, expected) in [("", Some("7500ms")), ("7.5s", Some("7.5s")), ("1s", None)] {
+            let variables = [(DESCRIPTOR, "acme.json"), (ROUND_PERIOD, own)];
+            let mut env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+            read_files(&mut env, |_| Ok(descriptor.text())).unwrap();
+
+            let applied = apply(Role::Server, &mut env, &mut Vec::new());
+            assert_eq!(applied.ok().map(|_| env[ROUND_PERIOD].as_str()), expected);
         }
     }
 

@@ -109,6 +109,10 @@ pub async fn run<H: Host>(
         driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
         endpoint.run_effects(&mut driver);
     }
+    if let Some(period) = config.descriptor.as_ref().and_then(|it| it.client_settings.round_period()) {
+        driver.runner.step(host, client::Input::RoundPeriod(period));
+        endpoint.run_effects(&mut driver);
+    }
     if part.send_delay > 0 {
         driver.runner.step(host, client::Input::SendDelay { rounds: part.send_delay, seed: host.entropy() });
         endpoint.run_effects(&mut driver);

@@ -8,10 +8,11 @@ use crate::types::id::{LogId, Round};
 use crate::types::time::Time;
 use crate::wire::message::Record;
 
-/// The default round period and round deadline. A client is told neither of the actual ones.
-const ROUND_PERIOD: Duration = Duration::from_secs(3);
+/// A shorter period counts as this long, because its rounds may take longer than it.
+pub(super) const PERIOD_MIN: Duration = Duration::from_secs(3);
+/// The default round deadline. A client is not told the actual one.
 const ROUND_DEADLINE: Duration = Duration::from_secs(15);
-/// No record is recent for longer, because an aggregator can make rounds rare.
+/// No record is recent for longer, because a leader can name any period if the descriptor has none.
 const RECENT_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// When an envelope was sealed, and what its header says about the round before.
@@ -29,10 +30,6 @@ pub(super) struct Inclusions {
     newest: Option<Inclusion>,
     /// How many first rounds lead up to the newest record, without another record between them.
     in_a_row: u64,
-    /// When the last of those first rounds was sealed.
-    first_sealed_at: Option<Time>,
-    /// The last two intervals between such rounds. Leaving the client out therefore cannot lengthen them.
-    intervals: [Duration; 2],
     /// The end of the last suspension. The clock may have stood still, so anything earlier has an unknown age.
     resumed_at: Time,
 }
@@ -55,15 +52,10 @@ impl Inclusions {
 
         if newest.is_none_or(|newest| newest.round != sealing.previous) {
             self.in_a_row = 0;
-            self.first_sealed_at = None;
         }
 
-        // Repeats follow at once, and say nothing about the round period.
         if !sealing.is_repeat {
             self.in_a_row = self.in_a_row.saturating_add(1);
-            if let Some(earlier) = self.first_sealed_at.replace(sealing.at) {
-                self.intervals = [self.intervals[1], sealing.at.since(earlier)];
-            }
         }
     }
 
@@ -80,11 +72,10 @@ impl Inclusions {
     }
 
     /// Whether the record that follows the newest one is not overdue yet.
-    pub(super) fn has_recent(&self, now: Time) -> bool {
+    pub(super) fn has_recent(&self, now: Time, period: Duration) -> bool {
         let Some(newest) = self.newest else { return false };
 
-        // The longer interval may be a stall.
-        let period = self.intervals[0].min(self.intervals[1]).max(ROUND_PERIOD);
+        let period = period.max(PERIOD_MIN);
         let deadline = period.max(ROUND_DEADLINE);
         let age_max = period.saturating_add(deadline).min(RECENT_MAX);
 

@@ -23,7 +23,7 @@ use crate::wire::ticks::Ticks;
 pub(super) struct SendQueue {
     /// See [`super::Config::cadence`].
     cadence: u32,
-    timeline: Timeline,
+    pub(super) timeline: Timeline,
     entries: BTreeMap<u64, Entry>,
     /// The entry whose envelope for the current round is being made.
     sealing: Option<u64>,
@@ -47,7 +47,7 @@ struct Entry {
     payload: Payload,
     /// Its send delay, in ticks.
     delay: u32,
-    /// Until the client's first round, which tells the period, this is when it was sent.
+    /// Until the client's first round, this is when it was sent.
     moment: Duration,
     deadline: Option<Duration>,
     /// It was withdrawn or overdue, and its outcome was reported.

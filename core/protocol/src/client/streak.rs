@@ -1,9 +1,7 @@
 //! Counts a client's consecutive rounds, from which a publisher learns that its client has just returned.
 
-use core::time::Duration;
-
 use super::Client;
-use super::inclusion::Sealing;
+use super::inclusion::{PERIOD_MIN, Sealing};
 use crate::checks::Checks;
 use crate::types::id::{LogId, PeerId, Round};
 use crate::types::time::Time;
@@ -18,9 +16,6 @@ pub(super) struct Streak {
     /// The last of them, which may be a repeat, and when it was sealed.
     last: (LogId, Round),
     sealed_at: Time,
-    /// When the last first round was sealed, and how long after the one before.
-    first_at: Time,
-    gap: Duration,
     /// The peer that got the last envelope.
     pub(super) recipient: PeerId,
 }
@@ -28,14 +23,14 @@ pub(super) struct Streak {
 impl<C: Checks> Client<C> {
     /// How many consecutive first rounds have a confirmed record that lists this client. It is 0 unless the newest is
     /// [recent](Self::is_recently_included), and after a lost link, a missed round or a record without this client. It is
-    /// also 0 while no header has come for twice the last gap between rounds, because a process that was frozen does not
+    /// also 0 while no header has come for two periods, because a process that was frozen does not
     /// know yet what it has missed.
     #[must_use]
     pub fn rounds_in_a_row(&self, now: Time) -> u64 {
         let Some(streak) = &self.streak else { return 0 };
 
         let newest = self.log.zip(self.headers.keys().next_back().copied());
-        let silence_max = streak.gap.max(self.config.resend).saturating_mul(2);
+        let silence_max = self.queue.timeline.period().max(PERIOD_MIN).saturating_mul(2);
         let is_unbroken = newest == Some(streak.last) && now.since(streak.sealed_at) <= silence_max;
         if !is_unbroken || !self.is_recently_included(now) {
             return 0;
@@ -51,20 +46,10 @@ impl<C: Checks> Client<C> {
             self.streak.take().filter(|it| it.last.0 == header.log && header.previous.round <= it.last.1);
 
         self.streak = match (before, header.repeat) {
-            (Some(before), None) => {
-                let gap = now.since(before.first_at);
-                Some(Streak { last, sealed_at: now, first_at: now, gap, recipient, ..before })
+            (Some(before), _) => Some(Streak { last, sealed_at: now, recipient, ..before }),
+            (None, None) => {
+                Some(Streak { start: header.round, confirmed: 0, last, sealed_at: now, recipient })
             }
-            (Some(before), Some(_)) => Some(Streak { last, sealed_at: now, recipient, ..before }),
-            (None, None) => Some(Streak {
-                start: header.round,
-                confirmed: 0,
-                last,
-                sealed_at: now,
-                first_at: now,
-                gap: Duration::ZERO,
-                recipient,
-            }),
             (None, Some(_)) => None,
         };
     }

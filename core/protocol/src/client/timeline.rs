@@ -34,6 +34,8 @@ pub type Window = RangeInclusive<Duration>;
 /// What a client has learned about time from the first rounds that it was shown.
 #[derive(Clone, Debug, Default)]
 pub struct Timeline {
+    /// The period in the descriptor. It takes precedence, so that no leader can change a client's delays.
+    described_ms: Option<u32>,
     /// The newest ticks that were not too late, and when the least delayed header would have brought them.
     anchor: Option<(Ticks, Duration)>,
     /// The ticks that were declined last. They stay declined, although they may have ended the anchor.
@@ -48,6 +50,18 @@ pub struct Timeline {
 }
 
 impl Timeline {
+    /// Takes the period from the descriptor, instead of from the headers.
+    pub fn describe(&mut self, period: Duration) {
+        self.described_ms = Some(period.as_millis().try_into().unwrap_or(u32::MAX));
+    }
+
+    /// The round period. Zero if neither the descriptor nor a header has told it.
+    #[must_use]
+    pub fn period(&self) -> Duration {
+        let period_ms = self.described_ms.or(self.grid.map(|(ticks, _)| ticks.period_ms));
+        Duration::from_millis(period_ms.unwrap_or(0).into())
+    }
+
     /// Takes the ticks of a first round that the client is about to seal. `None` if they cover no time.
     ///
     /// # Errors
@@ -128,6 +142,7 @@ impl Timeline {
         cadence: u32,
     ) -> Option<Duration> {
         let (ticks, end) = self.grid?;
+        let ticks = Ticks { period_ms: self.described_ms.unwrap_or(ticks.period_ms), ..ticks };
         let (period, cadence) = (ticks.period(), cadence.max(1));
 
         let first = match after.filter(|after| after.saturating_add(period) > now) {
@@ -144,7 +159,7 @@ impl Timeline {
     /// For how long after its moment a message waits for a round. No later one can cover it.
     #[must_use]
     pub fn patience(&self) -> Duration {
-        let period = self.grid.map(|(ticks, _)| ticks.period()).unwrap_or_default();
+        let period = self.period();
         ticks::span_max(period).saturating_add(period.max(LATENESS_MAX)).saturating_add(LATENESS_MAX)
     }
 }

@@ -288,3 +288,24 @@ fn a_jump_of_the_calendar_costs_no_round() {
     member.send(6.5, 1);
     assert_eq!(member.in_time(START + 2), Writes(1));
 }
+
+#[test]
+fn a_leader_cannot_lengthen_the_delay_of_a_described_period() {
+    let written_in = |is_deceived: bool| {
+        let mut member = Member::with(3, 1);
+        member.0.feed(Input::RoundPeriod(Duration::from_millis(PERIOD_MS.into())));
+        if is_deceived {
+            let long = Ticks { period_ms: 5 * PERIOD_MS, ..ticks(START, 0) };
+            assert_eq!(member.show(5.1, START + 1, long), Cover);
+        }
+        for request in 1..=4 {
+            member.send(5.5, request);
+        }
+        Vec::from_iter(
+            (6..60_u32).map(|tick| member.show(tick.into(), (tick + 1).into(), ticks(tick.into(), 1))),
+        )
+    };
+    let honest = written_in(false);
+    assert_eq!(honest.iter().filter(|answer| matches!(answer, Writes(_))).count(), 4);
+    assert_eq!(written_in(true), honest);
+}

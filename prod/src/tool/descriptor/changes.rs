@@ -89,7 +89,7 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
             |it: &Descriptor| String::from_iter(it.attestation.map(|it| PeerId(it.release_key).to_string()));
         compare("release key", &key, true);
     }
-    for variable in ClientSettings::variables() {
+    for variable in ClientSettings::carried() {
         let value = |it: &Descriptor| it.client_settings.get(variable.name).unwrap_or("unset").to_owned();
         compare(&format!("members' {}", ClientSettings::key(variable.name)), &value, false);
     }

@@ -30,17 +30,13 @@ pub(in crate::tool) fn toggle(descriptor: &mut Descriptor, matches: &ArgMatches,
 
 /// The flags that [`edit`] reads.
 pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    let values = ClientSettings::variables().map(|variable| flags::argument(variable).help(variable.help));
+    let values = ClientSettings::carried().map(|variable| flags::argument(variable).help(variable.help));
     [switch()].into_iter().chain(values).map(|argument| argument.help_heading("Client settings"))
 }
 
 pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
-    toggle(
-        descriptor,
-        matches,
-        ClientSettings::variables().any(|variable| matches.contains_id(variable.name)),
-    );
-    for variable in ClientSettings::variables() {
+    toggle(descriptor, matches, ClientSettings::carried().any(|variable| matches.contains_id(variable.name)));
+    for variable in ClientSettings::carried() {
         let Some(value) = matches.get_one::<String>(variable.name) else { continue };
         if descriptor.client_settings.is_empty() {
             bail!("{} has no effect with --{SWITCH} false", flag(variable));

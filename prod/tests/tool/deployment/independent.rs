@@ -95,7 +95,7 @@ fn another_operators_edit_is_refused_if_it_weakens_the_instance() {
         ),
         ("address = \"s1.", "address = \"other.", "changes the address of server-2"),
         ("revisions = [", "revisions = [['parameters', 4294967295]", "not plausible"),
-        ("schema = 2", "schema = 99 # newer", "upgrade zipnet"),
+        ("schema = 3", "schema = 99 # newer", "upgrade zipnet"),
         ("min_operators = 3", "min_operators = '3'", ", under [descriptor]: invalid type"),
     ] {
         world.edit("o0/deployment.toml", |_| original.replace(old, new));

@@ -123,7 +123,7 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         ("min_participants = 3", "min_participants = 4", "changes the fingerprint"),
         ("revisions = [", "revisions = [['junk', 1],", "entries that this release does not know"),
         ("parameters = {", "parameters = { junk = 1,", "entries that this release does not know"),
-        ("schema = 2", "\u{1b}[2J", "failed to get the description of server-1"),
+        ("schema = 3", "\u{1b}[2J", "failed to get the description of server-1"),
     ] {
         world.forge_offer(&honest, old, new);
         assert!(!world.until_says("apply o1 --from server-1 --yes", cause));

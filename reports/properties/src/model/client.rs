@@ -292,6 +292,7 @@ impl Client {
                 self.moments.timeline.resume();
             }
             Input::ParticipantFloor(floor) => told.participant_floor = *floor,
+            Input::RoundPeriod(period) => self.moments.timeline.describe(*period),
             Input::SendDelay { rounds, seed } => self.moments.delay = Delay::new(*rounds, *seed),
             Input::Relays(relays) => self.traffic.relays.clone_from(relays),
             Input::RequireCountersignatures => told.required = Some(Required::default()),

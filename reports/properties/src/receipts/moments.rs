@@ -22,6 +22,8 @@ const PATIENCE_MIN: Duration = Duration::from_secs(300);
 #[derive(Debug, Default)]
 pub(super) struct Moments {
     cadence: u32,
+    /// The period in its descriptor.
+    period: Option<Duration>,
     /// The random numbers of its send delay.
     delay: Delay,
     /// The ticks of the last first round that it has sealed, and when.
@@ -47,6 +49,7 @@ impl Moments {
             _ => return,
         };
         match input {
+            Input::RoundPeriod(period) => self.period = Some(*period),
             Input::SendDelay { rounds, seed } => self.delay = Delay::new(*rounds, *seed),
             Input::Publish { request, .. } if effects.is_empty() => self.accept(now, *request),
             _ => {}
@@ -65,7 +68,8 @@ impl Moments {
     }
 
     fn accept(&mut self, now: Time, request: RequestId) {
-        let tick = self.last.map(|(ticks, _)| ticks.period().saturating_mul(self.cadence.max(1)));
+        let period = self.last.map(|(ticks, _)| self.period.unwrap_or(ticks.period()));
+        let tick = period.map(|period| period.saturating_mul(self.cadence.max(1)));
         let earliest = now.after(tick.unwrap_or_default().saturating_mul(self.delay.draw()));
 
         let is_alone = self.messages.values().all(|other| other.is_sealed);

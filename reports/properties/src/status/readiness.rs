@@ -32,6 +32,8 @@ pub(super) struct FinishedRounds {
     /// The last time at which a fault was active, a server started, ended or rejected another's evidence, or a
     /// Byzantine node acted.
     disturbed_at: Time,
+    /// The longest round period that any server has had.
+    period_max: Duration,
     /// Every server that has started.
     servers: BTreeSet<PeerId>,
     /// The last time at which a server was killed or exited.
@@ -84,7 +86,10 @@ impl FinishedRounds {
             }
         }
 
-        if let Seen::Configured(_) = seen {
+        if let Seen::Configured(config) = seen {
+            if let Part::Server(part) = &config.part {
+                self.period_max = self.period_max.max(part.round_period);
+            }
             self.shown.remove(&subject.node);
         } else if let Seen::Status(view) = seen
             && let Some(last) = view.finalized
@@ -163,7 +168,7 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
         let Some(newest) = evidence.last() else {
             return Err("says that it takes part, but no confirmed record has had it".to_owned());
         };
-        if measured_age(reading, newest.sealed_at) > recent_for(evidence) + SLACK {
+        if measured_age(reading, newest.sealed_at) > recent_for(all.finished.period_max) + SLACK {
             let age = now.since(newest.sealed_at).as_secs();
             return Err(format!("says that it takes part, but sealed its last confirmed round {age} s ago"));
         }
@@ -187,16 +192,8 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// How long the last of these envelopes may count as recent: for a round period and a deadline, or for two periods.
-fn recent_for(envelopes: &[Envelope]) -> Duration {
-    let confirmed = envelopes.iter().filter(|envelope| envelope.is_in_record() && !envelope.is_repeat);
-    let times = Vec::from_iter(confirmed.map(|envelope| envelope.sealed_at));
-
-    // One long interval is a stall. Only a second one suggests that rounds are that rare.
-    let mut intervals = Vec::from_iter(times.windows(2).map(|pair| pair[1].since(pair[0])));
-    intervals.sort_unstable();
-    let period = intervals.iter().nth_back(1).copied().unwrap_or_default();
-
+/// How long an envelope may count as recent: for a round period and a deadline, or for two periods.
+fn recent_for(period: Duration) -> Duration {
     (period + period.max(DEFAULT_DEADLINE)).clamp(PATIENCE_MIN, PATIENCE_MAX)
 }
 

@@ -106,6 +106,9 @@ impl<'a> Machines<'a> {
         interrupt: &'a Interrupt,
     ) -> io::Result<Self> {
         let mut cast = Cast::new(scenario, random.fork("secrets"));
+        if binaries.rehearses_release() {
+            cast.omit_round_period();
+        }
         if !binaries.reads_client_settings() {
             cast.omit_client_settings();
         }

@@ -216,7 +216,7 @@ fn objection_to(variable: &Variable, value: &str) -> Option<String> {
         return Some(format!("but a deployment allows at most {} s", ROUND_PERIOD_MAX.as_secs()));
     }
 
-    let default = variable.default().or((variable.name == variable::FOLD_DEADLINE).then_some("2s"))?;
+    let default = if variable.name == variable::FOLD_DEADLINE { "2s" } else { variable.default()? };
     let usual = duration::parse(default).ok()?;
     let is_far = time.min(usual).saturating_mul(FAR_FROM_DEFAULT) <= time.max(usual);
     is_far.then(|| format!("far from a node's default of {default}"))

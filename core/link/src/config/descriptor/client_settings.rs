@@ -1,6 +1,7 @@
 //! The settings that all clients of an instance must have, because an unusual value can identify an author.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{Holds, Origin, ROUND_PERIOD, SEND_DELAY, Scope};
@@ -15,7 +16,12 @@ use crate::config::{ConfigError, Derivations, parse_duration};
 pub struct ClientSettings(BTreeMap<&'static str, String>);
 
 impl ClientSettings {
-    /// The variables that it can hold: those that clients share, and that no other field of a descriptor supplies.
+    /// The variables that it can hold: [those of clients](Self::variables), and the servers' round period.
+    pub fn carried() -> impl Iterator<Item = &'static Variable> {
+        Self::variables().chain(Variable::named(ROUND_PERIOD))
+    }
+
+    /// The variables that clients share, and that no other field of a descriptor supplies.
     pub fn variables() -> impl Iterator<Item = &'static Variable> {
         VARIABLES.iter().filter(|variable| {
             let policy = variable.policy();
@@ -60,12 +66,23 @@ impl ClientSettings {
         self.0.get(variable).map(String::as_str)
     }
 
+    /// The round period, which descriptors before format 4 leave to the servers.
+    #[must_use]
+    pub fn round_period(&self) -> Option<Duration> {
+        self.get(ROUND_PERIOD).and_then(parse_duration)
+    }
+
+    /// Leaves the round period to the servers.
+    pub fn omit_round_period(&mut self) {
+        self.0.remove(ROUND_PERIOD);
+    }
+
     /// The variables in alphabetical order, with their values.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.0.iter().map(|(variable, value)| (*variable, value.as_str()))
     }
 
-    /// Sets one of the [variables](Self::variables).
+    /// Sets one of the [variables](Self::carried).
     ///
     /// # Errors
     /// If it is another variable, or a client would refuse the value.
@@ -74,14 +91,15 @@ impl ClientSettings {
     }
 
     pub(super) fn set_key(&mut self, key: &str, value: &str) -> Result<(), Unreadable> {
-        let Some(variable) = Self::variables().find(|variable| Self::key(variable.name) == key) else {
-            let known = Vec::from_iter(Self::variables().map(|variable| Self::key(variable.name))).join(", ");
+        let Some(variable) = Self::carried().find(|variable| Self::key(variable.name) == key) else {
+            let known = Vec::from_iter(Self::carried().map(|variable| Self::key(variable.name))).join(", ");
             return Err(Unreadable::ClientSetting(format!("`{key}` is unknown: expected {known}")));
         };
         let env = &BTreeMap::from([(variable.name.to_owned(), value.to_owned())]);
         let (errors, warnings, derivations) = (Vec::new(), Vec::new(), Derivations::default());
         let mut reader = Reader { role: Role::Client, env, errors, warnings, derivations };
         reader.tuning();
+        reader.duration(ROUND_PERIOD);
         reader.client(None);
         if let Some(error) = reader.errors.first() {
             return Err(Unreadable::ClientSetting(error.to_string().replacen(variable.name, key, 1)));
@@ -103,20 +121,26 @@ impl ClientSettings {
             let value = described.get(variable.name).map(String::as_str).or(variable.default());
             self.set(variable.name, value.unwrap_or_default())?;
         }
-        Ok(())
+        if self.0.remove(ROUND_PERIOD).is_some() { self.add_round_period(described) } else { Ok(()) }
     }
 
-    /// The error for a client whose own value differs from the descriptor's. An invalid value has none.
+    /// Adds the round period of a deployment's description, which changes the fingerprint. Empty settings stay empty.
+    ///
+    /// # Errors
+    /// If a server would refuse it.
+    pub fn add_round_period(&mut self, described: &BTreeMap<&'static str, String>) -> Result<(), Unreadable> {
+        let period = described.get(ROUND_PERIOD).filter(|_| !self.is_empty());
+        period.map_or(Ok(()), |period| self.set(ROUND_PERIOD, period))
+    }
+
+    /// The error for a node whose own value differs from the descriptor's. An invalid value has none.
     #[must_use]
     pub fn contradiction(&self, variable: &'static str, value: &str) -> Option<ConfigError> {
         let described = self.get(variable)?;
         (canonical(Variable::named(variable)?, value)? != described).then(|| ConfigError::Invalid {
             variable,
             value: value.to_owned(),
-            expected: format!(
-                "{described}, as in the descriptor, or leave it unset; a value that few clients share can identify \
-                 an author"
-            ),
+            expected: format!("{described}, as in the descriptor, or leave it unset"),
         })
     }
 }

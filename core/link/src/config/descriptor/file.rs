@@ -136,6 +136,9 @@ impl Descriptor {
         for (key, value) in &file.client_settings {
             client_settings.set_key(key, value.as_str().unwrap_or(&value.to_string()))?;
         }
+        if version < DESCRIPTOR.version && client_settings.round_period().is_some() {
+            return Err(Unreadable::Field("a round period needs the format `zipnet descriptor 4`"));
+        }
         let statements = file.statements.into_iter().map(Statement::try_from).collect::<Result<_, _>>()?;
         Ok(Self {
             operators: Operators::new(
@@ -180,8 +183,10 @@ impl Descriptor {
         pretty(&DescriptorFile {
             format: label(if settings.is_empty() {
                 format_for(self.params.layout())
-            } else {
+            } else if settings.round_period().is_none() {
                 WITH_CLIENT_SETTINGS
+            } else {
+                DESCRIPTOR
             }),
             instance: self.operators.instance().name().to_owned(),
             universe: self.universe.clone(),

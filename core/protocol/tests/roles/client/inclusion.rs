@@ -71,20 +71,16 @@ fn provisional_and_late_records_are_no_evidence() {
 }
 
 #[test]
-fn only_consecutive_rounds_make_a_record_last_longer() {
+fn only_the_period_makes_a_record_last_longer() {
     let minute = Duration::from_secs(60);
-    let mut in_every_round = Member::after_three_rounds(minute);
-    in_every_round.play.wait(minute);
-    assert!(in_every_round.is_included());
-
-    let mut in_few_rounds = Member::after_three_rounds(PERIOD);
-    for _ in 0..3 {
-        in_few_rounds.miss();
-        in_few_rounds.round(minute, ALL);
+    for is_described in [false, true] {
+        let mut member = Member::after_three_rounds(minute);
+        if is_described {
+            member.play.feed(Input::RoundPeriod(minute));
+        }
+        member.play.wait(minute);
+        assert_eq!(member.is_included(), is_described, "stalls must not pass for a period");
     }
-    assert!(in_few_rounds.is_included());
-    in_few_rounds.play.wait(minute / 3);
-    assert!(!in_few_rounds.is_included());
 }
 
 #[test]

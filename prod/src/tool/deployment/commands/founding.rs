@@ -139,6 +139,7 @@ pub(crate) fn describe(
     }
     description.follow_statements()?;
     meter(&mut description, matches, environment)?;
+    description.publish_period()?;
     Ok(description)
 }
 

@@ -40,8 +40,12 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     );
     let flags = SHARED.iter().filter_map(|it| Some(format!(" --{} {}", it.flag, given.get(it.variable)?)));
     report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
+    let names_period = given.contains_key(ROUND_PERIOD);
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;
+    if names_period {
+        next.publish_period()?;
+    }
 
     let needs = requirements(next);
     let changes_rounds = Rounds::of(next) != former_rounds;

@@ -12,7 +12,7 @@ use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
-use zipnet_facts::variable::{GroupSize, MAX_ABSENT};
+use zipnet_facts::variable::{GroupSize, MAX_ABSENT, ROUND_PERIOD};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 
@@ -226,8 +226,16 @@ impl Description {
         }
     }
 
+    /// Puts the round period into the descriptor. It is missing there only while it is unchanged since release 0.1.4.
+    pub(crate) fn publish_period(&mut self) -> Result<(), Error> {
+        Ok(self.descriptor.client_settings.add_round_period(&self.settings)?)
+    }
+
     /// Completes an edit or a merge of `applied`.
     pub(crate) fn settle(&mut self, applied: &Self) -> Result<(), Error> {
+        if self.settings.get(ROUND_PERIOD) != applied.settings.get(ROUND_PERIOD) {
+            self.publish_period()?;
+        }
         self.follow_statements()?;
         self.count_changes(applied);
         Ok(())

@@ -61,6 +61,8 @@ pub(super) struct Hardening {
     requires_all_operators: bool,
     /// Whether descriptors carry the settings that clients share.
     has_client_settings: bool,
+    /// Whether they leave the round period to the servers nonetheless.
+    omits_round_period: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
@@ -96,6 +98,7 @@ impl Cast {
             is_recommended: scenario.recommended.is_some(),
             requires_all_operators: scenario.is_as_created(),
             has_client_settings: scenario.recommended.is_some(),
+            omits_round_period: false,
             floors: scenario.deployed_floors(),
             exact_lists: scenario.exact_lists,
             ..Hardening::default()
@@ -163,6 +166,13 @@ impl Cast {
         self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
     }
 
+    /// Writes descriptors without the round period, as those of a group that comes from release 0.1.4.
+    pub fn omit_round_period(&mut self) {
+        if let Some(hardening) = &mut self.hardening {
+            hardening.omits_round_period = true;
+        }
+    }
+
     /// Writes descriptors as `--client-settings false` does, for a release that cannot read those settings.
     pub fn omit_client_settings(&mut self) {
         if let Some(hardening) = &mut self.hardening {
@@ -209,10 +219,11 @@ impl Cast {
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
         let revision = hardening.revisions.get(&node).cloned().unwrap_or_default();
         let mut descriptor = self.descriptor(home, &revision, params, address);
-        // A client with other settings comes with a descriptor that has them, as `zipnet deployment set` writes both.
-        if self.get(node).role == Role::Client && !descriptor.client_settings.is_empty() {
-            for (variable, value) in env {
-                drop(descriptor.client_settings.set(variable, value));
+        // A node with other settings comes with a descriptor that has them, as `zipnet deployment set` writes both.
+        let settings = &mut descriptor.client_settings;
+        for variable in ClientSettings::carried().filter(|it| it.roles.contains(&self.get(node).role)) {
+            if let Some((_, own)) = settings.get(variable.name).zip(env.get(variable.name)) {
+                drop(settings.set(variable.name, own));
             }
         }
         let mut files = vec![(DESCRIPTOR, descriptor.text())];
@@ -270,11 +281,15 @@ impl Cast {
             return settings;
         }
 
-        let env = self.deployments[home].env_of(Role::Client);
-        for variable in ClientSettings::variables() {
+        for variable in ClientSettings::carried() {
+            let role = if variable.roles.contains(&Role::Client) { Role::Client } else { Role::Server };
+            let env = self.deployments[home].env_of(role);
             let own = env.get(variable.name).filter(|value| !value.is_empty());
-            // The clients themselves refuse an invalid value.
+            // The nodes themselves refuse an invalid value.
             drop(settings.set(variable.name, own.or(variable.default()).unwrap_or_default()));
+        }
+        if self.hardening.as_ref().is_some_and(|hardening| hardening.omits_round_period) {
+            settings.omit_round_period();
         }
         settings
     }

@@ -33,7 +33,8 @@ const HEADING: &str = "# This file describes a zipnet deployment, and has no sec
 #[serde(deny_unknown_fields)]
 #[schemars(title = "deployment.toml")]
 struct File {
-    /// The version of this format, which is 2 with `pending` or `client_settings`, and otherwise 1.
+    /// The version of this format. In 3, the descriptor also has `round_period`. Otherwise it is 2 with `pending` or
+    /// `client_settings`, and else 1.
     schema: u32,
     /// Pairs of a setting or a node's address and how often it has changed. When two copies of this file are merged,
     /// the value with the higher count is kept.
@@ -152,6 +153,9 @@ impl Description {
         this.pending =
             file.pending.iter().map(|id| id.0).filter(|peer| this.members.contains(peer)).collect();
         this.descriptor.client_settings.follow(&this.settings)?;
+        if file.schema == DEPLOYMENT.version {
+            this.publish_period()?;
+        }
         Ok(this)
     }
 
@@ -178,8 +182,12 @@ impl Description {
         };
         // Release 0.1.2 reads only format 1.
         let is_plain = self.pending.is_empty() && self.descriptor.client_settings.is_empty();
+        let has_period = self.descriptor.client_settings.round_period().is_some();
         let mut parts = vec![
-            format!("{HEADING}schema = {}", if is_plain { 1 } else { DEPLOYMENT.version }),
+            format!(
+                "{HEADING}schema = {}",
+                if has_period { DEPLOYMENT.version } else { 2 - u32::from(is_plain) }
+            ),
             array("nodes", self.nodes.iter().map(node)),
             array("members", self.members.iter().map(|peer| format!("\"{peer}\""))),
             array("removed", self.removals.iter().map(removal)),

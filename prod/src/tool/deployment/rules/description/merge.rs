@@ -37,10 +37,13 @@ impl Description {
     /// The keys of the descriptor's fields, each with whether the other copy has another value.
     fn compare_descriptors(&self, other: &Self) -> [(&'static str, bool); 9] {
         let (own, theirs) = (&self.descriptor, &other.descriptor);
+        let has_period = [own, theirs].map(|it| it.client_settings.round_period().is_some());
+        let is_alike = has_period[0] == has_period[1]
+            && self.further_client_settings().eq(other.further_client_settings());
         [
             ("archives", own.archives != theirs.archives),
             ("attestation", own.attestation != theirs.attestation),
-            ("client_settings", self.further_client_settings().ne(other.further_client_settings())),
+            ("client_settings", !is_alike),
             ("min_operators", own.operators.min_operators() != theirs.operators.min_operators()),
             ("min_participants", own.min_participants != theirs.min_participants),
             ("min_servers", own.min_servers != theirs.min_servers),
