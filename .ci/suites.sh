@@ -40,7 +40,11 @@ stage_steps() { sweep steps scenarios/runbooks --mutate --seeds 6 --check-determ
 
 stage_releases() {
   local simulator=target/debug/zipnet-sim-releases
-  sweep releases scenarios/runbooks --releases mixed --seeds 5
+  if .ci/releases --can-link; then
+    sweep releases scenarios/runbooks --releases mixed --seeds 5
+  else
+    sweep releases {upgrade,rollback}:scenarios/runbooks/25-upgrade-with-a-restart.toml --seeds 20
+  fi
 }
 
 stage_faults() {

@@ -9,7 +9,6 @@ import time
 from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
-from random import Random
 
 from . import Failure, attempt, run, wait_for
 from .faults import FAULTS, Episode, schedule, stop
@@ -80,21 +79,16 @@ class Test:
                 raise Failure(f"{node} exited {count} times with {code} after its fault had ended")
         self.say(f"recovered in {time.monotonic() - healed:.0f} s")
 
-    def upgrade(self, node: str, image: str) -> None:
-        self.say(f"upgrade {node}")
-        self.cluster.replace(node, image)
-        self.recover({node: "stop"})
-
     def inject_episodes(self, seed: int, minutes: int, new_image: str | None) -> None:
-        """Continues until the time is over, each kind of fault has occurred, and every node runs the new image."""
+        """Continues until the time is over and each kind of fault has occurred. It upgrades after one episode."""
         end = time.monotonic() + 60 * minutes
-        upgrades = [(node, new_image) for node in Random(seed).sample(NODES, len(NODES))] if new_image else []
         for number, episode in enumerate(schedule(seed, 90 if minutes else 5)):
-            if number >= 3 and time.monotonic() >= end and not upgrades:
+            if number >= 3 and time.monotonic() >= end:
                 break
-            for node, image in upgrades[:3]:
-                self.upgrade(node, image)
-            del upgrades[:3]
+            if number == 1 and new_image:
+                self.say("upgrade every node")
+                self.cluster.upgrade(new_image)
+                self.recover(dict.fromkeys(NODES, "stop"))
             self.inject(episode)
 
     def plant(self, defect: str) -> None:

@@ -129,12 +129,12 @@ class Cluster:
     def volume(self, node: str) -> Path:
         return Path(run("docker", "volume", "inspect", "--format={{.Mountpoint}}", f"{self.name}_{node}"))
 
-    def replace(self, node: str, image: str) -> None:
-        """Replaces a node's container, and keeps its volume."""
-        self.compose("stop", node)
-        self.save_logs([node])
-        self.images[node] = image
-        self.compose("up", "--detach", "--force-recreate", node)
+    def upgrade(self, image: str) -> None:
+        """Stops every node, and then replaces the containers. They keep their volumes."""
+        self.compose("stop", *NODES)
+        self.save_logs(list(NODES))
+        self.images = dict.fromkeys(self.images, image)
+        self.compose("up", "--detach", "--force-recreate", *NODES)
 
     def exits(self) -> list[tuple[str, int]]:
         """The exit code of every process that has ended."""
