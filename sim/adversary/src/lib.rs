@@ -14,6 +14,7 @@
 //! - `extremes`: validly signed messages with extreme numbers
 //! - `hosts`: outcomes that are forged with the identity keys of honest TDX guests
 //! - `series`: attacks on the repeats of a coded instance
+//! - `ticks`: headers that cover the wrong time
 //! - `relay`: false sums
 //! - `offers`: descriptions that no operator has applied
 //! - `censor`: selective message omission
@@ -64,6 +65,7 @@ mod scripted;
 mod series;
 mod signed_mutator;
 mod stranger;
+mod ticks;
 
 #[doc(hidden)]
 pub use self::PublicRoundData as Hearsay;
@@ -232,6 +234,9 @@ impl Liar {
         let leader =
             (deviation == Deviation::AlterRepeats).then(|| AlteringLeader::new(random.fork("repeats")));
         self.openings.set(leader.map(|mut leader| move |header: &mut Header| leader.alter(header)));
+        if deviation == Deviation::CoverFailedRounds {
+            self.openings.set(Some(ticks::cover_failed_rounds()));
+        }
         self.left_out.store(left_out, Ordering::SeqCst);
         let copies = matches!(deviation, Deviation::CopyServerKey | Deviation::CopyClientKey);
         self.announced.copy(other.filter(|_| copies).map(Self::announced));

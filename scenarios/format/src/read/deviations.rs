@@ -86,6 +86,7 @@ pub(super) fn lacks(
             "both a server and a client",
         ),
         D::AlterRepeats => (is_server || is_aggregator && has(Role::Server, &GIVE_KEYS), "a server"),
+        D::CoverFailedRounds => (is_server, "a server"),
         D::MissRepeats | D::Overfill => (writes, "a client that writes"),
         D::WriteNoise => (writes || deployment.is_relay(role, *number), "a client that writes, or a relay"),
     };

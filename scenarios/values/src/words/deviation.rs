@@ -129,6 +129,10 @@ words! {
         /// The leader names the wrong range of lots, first round or roster, or a series that has ended. The aggregator
         /// sends one client a header with only the servers whose keys it holds.
         AlterRepeats = "alter-repeats",
+        /// A leader's header also covers the time of the failed rounds before it.
+        ///
+        /// Only a client that was not shown those rounds still has messages for that time.
+        CoverFailedRounds = "cover-failed-rounds",
         /// A client takes part in no repeats.
         MissRepeats = "miss-repeats",
         /// A client or relay sends random bytes as its vector.
@@ -219,6 +223,7 @@ impl Deviation {
             | Self::WithholdRepeats
             | Self::WithholdRecords
             | Self::AlterRepeats
+            | Self::CoverFailedRounds
             | Self::MissRepeats
             | Self::WriteNoise
             | Self::Overfill

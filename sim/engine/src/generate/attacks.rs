@@ -15,7 +15,7 @@ use super::{CLIENTS_MIN, Committee, ROUNDS_CONTINUE, name, names};
 /// The deviations of each party. Each lets the procedure go on once the node is honest again.
 const FOLLOWER: [&str; 5] =
     ["replay-approvals", "say-nothing", "stale-partial", "forge-signatures", "forge-offers"];
-const LEADER: [&str; 3] = ["sign-anything", "say-nothing", "forge-signatures"];
+const LEADER: [&str; 4] = ["sign-anything", "say-nothing", "forge-signatures", "cover-failed-rounds"];
 const AGGREGATOR: [&str; 7] = [
     "forge-offers",
     "exclude-client",
