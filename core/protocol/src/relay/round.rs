@@ -120,7 +120,7 @@ impl<C: Checks> Relay<C> {
             let refused = live.verify(&self.checks).map_err(|invalid| reason(&invalid))?;
             self.outcomes.expect(header, self.now);
             let remaining = Duration::from_millis(remaining_ms.into());
-            let mut round = LiveRound::new(live, digest, refused.clone(), None, self.now, remaining);
+            let mut round = LiveRound::new(live, digest, refused.clone(), None, self.now, Some(remaining));
             round.pin(registry.clone());
             // The last quarter of the time is reserved for the round trip to the aggregator.
             let not_before = self.now.after(remaining.saturating_mul(3).checked_div(4).unwrap_or_default());
