@@ -250,8 +250,8 @@ impl Config {
         self
     }
 
-    /// Sends messages only in every n-th period, and cover traffic in the others. The default is the descriptor's, or else
-    /// 1. A cadence that few clients share can identify them, so a publisher does not connect with another than its
+    /// Sends messages only in every n-th period, and cover traffic in the others. The default is the descriptor's, or
+    /// else 1. A cadence that few clients share can identify them, so a publisher does not connect with another than its
     /// descriptor's. A reader ignores it.
     #[must_use]
     pub fn cadence(mut self, rounds: NonZeroU32) -> Self {
