@@ -12,10 +12,13 @@ const SWITCH: &str = "client-settings";
 
 /// The flag that [`toggle`] reads.
 pub(in crate::tool) fn switch() -> Arg {
-    flags::option(SWITCH, "true|false").value_parser(clap::value_parser!(bool)).hide_possible_values(true).help(
-        "Whether the descriptor carries the settings that clients share, as that of a new deployment does. \
+    flags::option(SWITCH, "true|false")
+        .value_parser(clap::value_parser!(bool))
+        .hide_possible_values(true)
+        .help(
+            "Whether the descriptor carries the settings that clients share, as a new one does. \
          Release 0.1.2 cannot read one that does",
-    )
+        )
 }
 
 /// Adds the recommended settings or removes all, as the flag says. Without it, they are added if `by_default`.
@@ -35,7 +38,8 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
 }
 
 pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
-    toggle(descriptor, matches, ClientSettings::carried().any(|variable| matches.contains_id(variable.name)));
+    let is_named = ClientSettings::carried().any(|variable| matches.contains_id(variable.name));
+    toggle(descriptor, matches, is_named || !matches.contains_id("refresh"));
     for variable in ClientSettings::carried() {
         let Some(value) = matches.get_one::<String>(variable.name) else { continue };
         if descriptor.client_settings.is_empty() {
