@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use zipnet_core::aggregator::{FOLD_DEADLINE_MIN, fold_deadline_at};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
 use zipnet_core::layout::params::RoundParams;
@@ -188,8 +189,13 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             if lacks == Abandonment::NoAggregate && server.holds_aggregate() {
                 missing.extend(server.leader());
             }
-            let age = now.since(server.waits_since().max(agreed_since));
-            OpenRound { round: open.header.round, age, awaits: awaits(lacks, missing) }
+            let mut age = now.since(server.waits_since().max(agreed_since));
+            let awaits = awaits(lacks, missing);
+            // The aggregator says nothing before its fold deadline, which grows with the period.
+            if awaits == Awaits::Aggregate {
+                age = age.saturating_sub(fold_deadline_at(self.part.round_period).saturating_sub(FOLD_DEADLINE_MIN));
+            }
+            OpenRound { round: open.header.round, age, awaits }
         });
         // An aggregate for the round shows that the turnout was sufficient after all.
         let folded = open.as_ref().filter(|_| server.holds_aggregate()).map(|open| open.round);

@@ -19,7 +19,7 @@ use crate::types::time::Time;
 use crate::wire::message::{Command, Header, RosterServer};
 use crate::wire::registry::ClientRegistry;
 
-/// A signed round is stuck if the aggregator has not answered for this long, which is four default fold deadlines. The
+/// A signed round is stuck if the aggregator has not answered for this long, which exceeds every default fold deadline. The
 /// aggregator may have rejected its roster as too small.
 const UNANSWERED: Duration = Duration::from_secs(8);
 
