@@ -37,6 +37,7 @@ use futures_util::future::BoxFuture;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::{LogId, PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Command, Message};
@@ -257,6 +258,10 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             self.append(late);
         }
         lock(&self.member).handle(input);
+    }
+
+    fn statements_changed(&mut self, _: &NodeHost<W, C>, operators: &Operators) {
+        lock(&self.member).handle(Input::Pins(operators.pins(&BTreeSet::new()).servers));
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {

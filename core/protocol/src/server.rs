@@ -180,6 +180,8 @@ pub enum Input {
         /// The complete set of refused clients.
         clients: BTreeSet<PeerId>,
     },
+    /// The servers that the operators' statements name. Clients decline a round without one of them.
+    Pins(Vec<PeerId>),
 }
 
 impl From<machine::Input> for Input {
@@ -297,6 +299,8 @@ pub struct Server<C> {
     retiring: bool,
     /// The clients that the operator of this server refuses.
     unwanted: BTreeSet<PeerId>,
+    /// See [`Input::Pins`].
+    pins: Vec<PeerId>,
     /// The attestation results of registered clients, if attestation is required.
     judged: BTreeMap<PadParty, bool>,
     /// `None`: any client may take part.
@@ -394,6 +398,7 @@ impl<C: Checks> Server<C> {
             failover: Failover::default(),
             retiring: false,
             unwanted: BTreeSet::new(),
+            pins: Vec::new(),
             judged: BTreeMap::new(),
             allow_list: None,
             pending_clients: PendingClients::default(),
@@ -438,6 +443,7 @@ impl<C: Checks> Server<C> {
             Input::Approve { aggregator } => self.approve(aggregator),
             Input::ClientJudged { client, admitted } => self.client_judged(client, admitted),
             Input::Refuse { clients } => self.unwanted = clients,
+            Input::Pins(pins) => self.pins = pins,
             Input::Common(machine::Input::Stop) => {
                 let stopping = Stopping { since: self.now, handed_over: None, finished: false };
                 self.stopping.get_or_insert(stopping);

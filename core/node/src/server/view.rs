@@ -193,7 +193,9 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             let awaits = awaits(lacks, missing);
             // The aggregator says nothing before its fold deadline, which grows with the period.
             if awaits == Awaits::Aggregate {
-                age = age.saturating_sub(fold_deadline_at(self.part.round_period).saturating_sub(FOLD_DEADLINE_MIN));
+                age = age.saturating_sub(
+                    fold_deadline_at(self.part.round_period).saturating_sub(FOLD_DEADLINE_MIN),
+                );
             }
             OpenRound { round: open.header.round, age, awaits }
         });

@@ -238,7 +238,27 @@ impl<C: Checks> Server<C> {
     }
 
     pub(super) fn next_opening(&self) -> Time {
-        if self.due_series().is_some() { self.now } else { self.next_first_round() }
+        if self.due_series().is_some() {
+            self.now
+        } else if let (None, Some(due)) = (self.committee.open(), self.clock.next_tick_at())
+            && self.has_lost_a_pin()
+        {
+            due.after(self.config.round_deadline)
+        } else {
+            self.next_first_round()
+        }
+    }
+
+    /// Whether a pinned server of the last round has gone. A round without it would fail, and cost the messages of its
+    /// time. The leader waits for one deadline only, because its statements may be outdated, and a failed round shows
+    /// the cause of the stall.
+    fn has_lost_a_pin(&self) -> bool {
+        let Some(last) = self.committee.records().back() else { return false };
+        let is_present = |server: &PeerId| {
+            (*server == self.config.me || self.links.contains_key(server))
+                && self.committee.servers().get(server).is_some_and(|entry| entry.takes_part())
+        };
+        self.pins.iter().any(|pin| last.record.servers.contains(pin) && !is_present(pin))
     }
 
     pub(super) fn next_first_round(&self) -> Time {

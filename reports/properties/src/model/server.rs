@@ -81,6 +81,7 @@ struct Told {
     retire: bool,
     stop: Option<Time>,
     unwanted: BTreeSet<PeerId>,
+    pins: Vec<PeerId>,
     allowed: Option<BTreeSet<PeerId>>,
     pending: BTreeSet<PeerId>,
     verdicts: LiteMap<PadParty, bool>,
@@ -298,6 +299,7 @@ impl Server {
             }
             Input::ClientJudged { .. } => {}
             Input::Refuse { clients } => told.unwanted.clone_from(clients),
+            Input::Pins(pins) => told.pins.clone_from(pins),
         }
         Ok(())
     }

@@ -49,6 +49,28 @@ fn a_leader_opens_a_round_every_period_with_a_fresh_nonce() {
 }
 
 #[test]
+fn a_leader_waits_one_deadline_for_a_pinned_server() {
+    for (pinned, is_back, waits) in [(1, false, false), (2, false, true), (2, true, false)] {
+        let mut play = Play::at(Step::Enrolled);
+        let (pin, absent) = (play.cast.server(pinned), play.cast.server(2));
+        play.feed(Input::Pins(vec![pin]));
+        play.lead(0);
+        play.go(Step::Aggregated);
+        play.go(Step::Finalized);
+        play.take(Step::Confirmed);
+
+        play.feed(machine::Input::Unlinked { peer: absent });
+        if is_back {
+            play.connect();
+        }
+        assert_eq!(opened(&play.wait(PERIOD)).is_empty(), waits, "server {pinned} is pinned");
+        if waits {
+            assert_eq!(opened(&play.wait(play.server.config.round_deadline)).len(), 1);
+        }
+    }
+}
+
+#[test]
 fn an_opening_that_got_lost_is_repeated() {
     let mut play = Play::at(Step::Enrolled);
     assert_eq!(opened(&play.lead(0)).len(), 1);

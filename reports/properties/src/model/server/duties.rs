@@ -254,6 +254,11 @@ impl Server {
     fn in_rounds(&self, duties: &mut Duties, now: Time) {
         let Self { config, log, told, own, .. } = self;
         let mut next = self.clock.next_tick_at().unwrap_or(AT_ONCE);
+        let last_roster = log.records.iter().last().map_or(&[][..], |kept| &kept.record.servers);
+        let is_away = |pin: &PeerId| last_roster.contains(pin) && !self.within_reach().contains(pin);
+        if log.open.is_none() && told.pins.iter().any(is_away) {
+            next = self.clock.next_tick_at().map_or(AT_ONCE, |due| due.after(config.round_deadline));
+        }
         if let Some(open) = &log.open {
             let promised = (own.promise.is_some(), "it has not accepted the header");
             let is_folded = open.aggregate.is_some();
