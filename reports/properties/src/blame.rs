@@ -164,7 +164,7 @@ impl Checker for BlameChecker {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
             }
             Seen::Step(Step::Pending(_)) => _ = self.pending_until.insert(subject.peer, Time::NEVER),
-            Seen::Insists { pins, .. } => _ = self.clients.insert(subject.peer, pins.clone()),
+            Seen::Insists { pins } => _ = self.clients.insert(subject.peer, pins.clone()),
             Seen::Described { operators, .. } => {
                 self.stated.extend(operators.statements().flat_map(|it| &it.declares.servers));
             }
@@ -364,7 +364,7 @@ mod tests {
         let mut judge = judge(Duration::ZERO);
         judge.see("client-1", started()).expect("it starts");
         let pins = &[peer("client-1"), peer("server-2")].into();
-        judge.see("client-2", Seen::Insists { pins, cadence: 1 }).expect("a mistake");
+        judge.see("client-2", Seen::Insists { pins }).expect("a mistake");
         judge.pass(grace::BLAME);
         judge.fact("client-2", stalled("declines", "client-1")).expect("no roster has it");
         judge.fact("client-2", stalled("unsigned", "client-1")).expect_err("a client signs nothing");

@@ -23,7 +23,7 @@ standalone! {
     ///
     /// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
     /// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
-    /// in ascending rounds, and write only in those that its cadence allows.
+    /// in ascending rounds.
     pub struct Consent(ConsentChecker);
 }
 
@@ -43,20 +43,13 @@ struct Client {
     pins: BTreeSet<PeerId>,
     /// The pins that applied when each unfinished envelope was requested. A statement may arrive in between.
     requested: LiteMap<(LogId, Round), BTreeSet<PeerId>>,
-    cadence: u32,
     /// The last roster that it has sealed for.
     roster: BTreeSet<PeerId>,
     sealed: LiteMap<LogId, Round>,
 }
 
 impl ConsentChecker {
-    fn sealed(
-        &mut self,
-        node: usize,
-        mixed: &Mixed<'_>,
-        writes: bool,
-        cluster: &Cluster,
-    ) -> Result<(), String> {
+    fn sealed(&mut self, node: usize, mixed: &Mixed<'_>, cluster: &Cluster) -> Result<(), String> {
         let (client, header) = (self.clients.entry(node).or_default(), mixed.header);
         let roster: BTreeSet<_> = header.servers.iter().map(|server| server.peer).collect();
         let has_signed = |server: &PeerId| self.signed.contains(&fingerprint(&[&mixed.digest.0, &server.0]));
@@ -79,10 +72,6 @@ impl ConsentChecker {
         {
             return Err(format!("after it has sealed in {last}"));
         }
-        // A repeat carries the message of its first round, so the cadence does not apply.
-        if writes && header.repeat.is_none() && !header.round.0.is_multiple_of(client.cadence.max(1).into()) {
-            return Err(format!("a message, although its cadence is {}", client.cadence));
-        }
         Ok(())
     }
 }
@@ -98,10 +87,7 @@ impl Checker for ConsentChecker {
                 let has_floor = start.server_floor.is_some();
                 self.clients.insert(subject.node, Client { has_floor, ..Client::default() });
             }
-            (Seen::Insists { pins, cadence }, _) => {
-                let client = self.clients.entry(subject.node).or_default();
-                (client.pins, client.cadence) = (pins.clone(), cadence);
-            }
+            (Seen::Insists { pins }, _) => self.clients.entry(subject.node).or_default().pins = pins.clone(),
             (Seen::Step(Step::Pinned(pins)), _) => {
                 let client = self.clients.entry(subject.node).or_default();
                 (client.pins, client.has_floor) = (pins.servers.iter().copied().collect(), true);
@@ -114,9 +100,9 @@ impl Checker for ConsentChecker {
                     }
                 }
             }
-            (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }), _) if !subject.liar => {
+            (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { .. }, .. }), _) if !subject.liar => {
                 self.cases += 1;
-                let judged = self.sealed(subject.node, mixed, payload.is_some(), cluster);
+                let judged = self.sealed(subject.node, mixed, cluster);
                 return judged
                     .map_err(|how| format!("in {}, {} seals {how}", mixed.header.round, subject.name));
             }
@@ -176,11 +162,11 @@ mod tests {
     }
 
     #[test]
-    fn a_client_keeps_to_its_pins_and_its_cadence() {
-        for (pin, round, holds) in [("server-1", 2, true), ("server-3", 2, false), ("server-1", 1, false)] {
+    fn a_client_keeps_to_its_pins() {
+        for (pin, holds) in [("server-1", true), ("server-3", false)] {
             let mut judge = signed_by(&["server-1", "server-2"]);
-            judge.see("client-1", Seen::Insists { pins: &[peer(pin)].into(), cadence: 2 }).unwrap();
-            assert_eq!(judge.envelope("client-1", round, Some(b"a")).is_ok(), holds, "{pin} {round}");
+            judge.see("client-1", Seen::Insists { pins: &[peer(pin)].into() }).unwrap();
+            assert_eq!(judge.envelope("client-1", 2, Some(b"a")).is_ok(), holds, "{pin}");
         }
     }
 

@@ -70,8 +70,6 @@ pub enum Seen<'a> {
     Insists {
         /// The servers that must be in every roster.
         pins: &'a BTreeSet<PeerId>,
-        /// Messages go into rounds whose number is a multiple of this.
-        cadence: u32,
     },
     /// The descriptor with which a process has just started.
     Described {

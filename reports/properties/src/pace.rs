@@ -258,9 +258,12 @@ mod tests {
         for (byzantine, holds) in [("server-2", true), ("aggregator-1", false), ("client-1", false)] {
             let mut judge = leader();
             judge.lie(byzantine, Fact::GoesOn).unwrap();
-            judge.fact("server-1", opened(2, 1)).unwrap();
-            let applied = Fact::EntryApplied { index: 2, term: 2, digest: Digest::default() };
-            assert_eq!(judge.fact("server-1", applied).is_ok(), holds, "{byzantine}");
+            let keeps_pace = (2..30).all(|round| {
+                judge.fact("server-1", opened(round, 1)).unwrap();
+                let applied = Fact::EntryApplied { index: round, term: 2, digest: Digest::default() };
+                judge.fact("server-1", applied).is_ok()
+            });
+            assert_eq!(keeps_pace, holds, "{byzantine}");
         }
     }
 }

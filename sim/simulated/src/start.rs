@@ -220,7 +220,7 @@ impl Machines {
         match &config.part {
             Part::Client(part) => {
                 pins = &part.pins;
-                show(Seen::Insists { pins, cadence: part.cadence });
+                show(Seen::Insists { pins });
             }
             Part::Reader(part) => pins = &part.pins,
             Part::Server(part) => {

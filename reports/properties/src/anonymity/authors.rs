@@ -200,7 +200,7 @@ mod tests {
     fn only_clients_that_may_write_hide_a_message() {
         let mut config = configured(Role::Client);
         if let Part::Client(part) = &mut config.part {
-            part.cadence = 2;
+            part.min_participants = 9;
         }
         for (writer, participants, expected) in [
             ("client-1", 3, None),
