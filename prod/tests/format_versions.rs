@@ -44,6 +44,8 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::OFFER, 1, "prod/tests/fixtures/offer-1.toml"),
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/deployment-1"),
     (formats::DEPLOYMENT, 2, "prod/tests/fixtures/deployment-2"),
+    (formats::DEPLOYMENT, 3, "prod/tests/fixtures/deployment-3"),
+    (formats::DESCRIPTOR, 4, "prod/tests/fixtures/deployment-3/descriptor.json"),
     (formats::SCENARIO, 1, "prod/tests/fixtures/8f9bb1c/schemas/scenario.v1.json.gz"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/d345382/scenarios"),
     (formats::SCENARIO, 1, "sim/tests/fixtures/8f9bb1c/scenarios"),

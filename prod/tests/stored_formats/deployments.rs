@@ -65,14 +65,16 @@ fn an_offer_of_format_1_is_read_whole() {
 }
 
 #[test]
-fn a_description_of_format_2_is_read_whole() {
-    let folder = copy("deployment-2");
-    output("zipnet", &["deployment", "apply", &folder.path().display().to_string()]);
-    for name in ["deployment.toml", "descriptor.json"] {
-        assert_eq!(
-            fs::read_to_string(folder.path().join(name)).unwrap(),
-            text(&format!("deployment-2/{name}"))
-        );
+fn descriptions_of_formats_2_and_3_are_read_whole() {
+    for stored in ["deployment-2", "deployment-3"] {
+        let folder = copy(stored);
+        output("zipnet", &["deployment", "apply", &folder.path().display().to_string()]);
+        for name in ["deployment.toml", "descriptor.json"] {
+            assert_eq!(
+                fs::read_to_string(folder.path().join(name)).unwrap(),
+                text(&format!("{stored}/{name}"))
+            );
+        }
     }
 }
 

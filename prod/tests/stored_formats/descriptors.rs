@@ -48,6 +48,13 @@ fn version_3_keeps_its_fingerprint_and_converts_for_older_clients() {
 }
 
 #[test]
+fn version_4_keeps_its_period_and_fingerprint() {
+    let shown = shown(&fixture("deployment-3/descriptor.json"));
+    assert_contains(&shown, &json(&text("deployment-3/descriptor.json")));
+    assert_eq!(shown["fingerprint"], "1feb1f5a1bfb398f0580bcf86f889440d4fed67d3ca9bd82640fb4cb4b5ea4b2");
+}
+
+#[test]
 fn statements_keep_every_field() {
     for name in ["alice-1.json", "bob-1.json", "bob-2.json"] {
         let expected = json(&text(&format!("07d5a64b/expected/{name}")));
