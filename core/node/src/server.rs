@@ -261,7 +261,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn statements_changed(&mut self, _: &NodeHost<W, C>, operators: &Operators) {
-        lock(&self.member).handle(Input::Pins(operators.pins(&BTreeSet::new()).servers));
+        lock(&self.member).handle(server::Input::Pins(operators.pins(&BTreeSet::new()).servers));
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {

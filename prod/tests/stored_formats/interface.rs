@@ -40,19 +40,21 @@ fn build_info_keeps_its_fields_and_every_released_format_is_read() {
             let oldest = |info: &Value| {
                 info["oldest_formats"][format].as_u64().or(info["formats"][format].as_u64()).unwrap()
             };
-            assert!(oldest(&info) <= oldest(&released), "{name}: {format}");
+            // Links store nothing.
+            assert!(format == "link" || oldest(&info) <= oldest(&released), "{name}: {format}");
             assert!(info["formats"][format].as_u64() >= version.as_u64(), "{name}: {format}");
         }
     }
 }
 
 #[test]
-fn saved_build_info_allows_a_rolling_upgrade_and_a_rollback() {
+fn saved_build_info_asks_for_a_restart_in_both_directions() {
     let saved = WITH_FORMATS.map(|release| fixture(&format!("{release}/build-info.json")));
     let server = binary("server");
     for [old, new] in saved.iter().flat_map(|saved| [[saved.as_str(), server], [server, saved.as_str()]]) {
-        let answer = output("zipnet", &["compat", old, new]);
-        assert!(answer.contains("roll one node at a time") && !answer.contains("boundary"), "{answer}");
+        let answer = crate::support::zipnet(&["compat", old, new]);
+        answer.assert_code(1).assert_stdout("boundary crossed: link format").assert_stdout("stop all nodes");
+        assert_eq!(answer.stdout.matches("boundary").count(), 1, "{}", answer.stdout);
     }
 }
 

@@ -74,11 +74,11 @@ fn build_info_names_the_commit() {
 }
 
 #[test]
-fn the_second_release_rolls_in_both_directions() {
+fn the_second_release_needs_a_full_restart_in_both_directions() {
     let folder = releases();
     for (old, new) in [("8f9bb1c", binary("server")), (binary("server"), "8f9bb1c")] {
         let (code, text) = compat(folder.path(), old, new);
-        assert!(code == 0 && text.contains(ROLL) && !text.contains("boundary"), "{text}");
+        assert!(code == 1 && text.contains("stop all nodes") && !text.contains(ROLL), "{text}");
     }
 }
 
@@ -86,7 +86,7 @@ fn the_second_release_rolls_in_both_directions() {
 fn the_first_release_needs_a_full_restart_and_a_build_that_migrates() {
     let folder = releases();
     let expected = "\
-boundary crossed: link format: 1 and 2
+boundary crossed: link format: 1 and 3
 nodes of the two builds refuse each other: stop all nodes, upgrade, start
 NEW still supports how OLD derives keys from text secrets (format 1)
 state folders are migrated from format 1 to 2 on first start
@@ -111,7 +111,12 @@ fn saved_build_info_of_those_releases_promises_no_rolling_upgrade() {
         let (code, text) = compat(Path::new("."), old, new);
         assert!(code == 1 && text.contains("  boundary crossed: link format: "), "{text}");
         assert!(!text.contains("roll"), "{text}");
-        assert!(text.ends_with("pass the binary instead of its saved build-info\n"), "{text}");
+        let is_undecided = [old, new].iter().all(|build| saved.iter().any(|saved| saved == build));
+        assert_eq!(
+            text.ends_with("pass the binary instead of its saved build-info\n"),
+            is_undecided,
+            "{text}"
+        );
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     }
 }

@@ -648,10 +648,9 @@ mod tests {
     }
 
     #[test]
-    fn lists_exist_only_on_the_second_link_version() {
+    fn lists_keep_their_bytes() {
         let frame = Frame::Lists(Lists { servers: true, clients: false });
         assert_eq!(frame.encode(), [FRAME_VERSION, 22, 1, 0]);
-        assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(22)));
         assert_eq!(Frame::decode_known(&frame.encode()), Ok(Some(frame)));
     }
 
@@ -669,7 +668,6 @@ mod tests {
             (Frame::Shortage(Shortage::of(7, 7)), &[28, 0]),
         ] {
             assert_eq!(frame.encode(), [&[FRAME_VERSION], bytes].concat());
-            assert_eq!(Frame::decode(&frame.encode()), Err(FrameError::Kind(bytes[0])));
             assert_eq!(Frame::decode_known(&frame.encode()), Ok(Some(frame)));
         }
         for frame in [

@@ -900,7 +900,7 @@ def refuses(what, attempt):
 
 
 def check_messages(v):
-    same("reasons", REASONS, v["reasons"])
+    same("reasons", REASONS, v["reasons"] + v["reasons_of_link_3"])
     people = {name: unhex(v[name]) for name in ("client", "aggregator")}
     for name, kind in (("message", MESSAGE), ("command", COMMAND)):
         for number_, case in enumerate(v[name + "s"]):

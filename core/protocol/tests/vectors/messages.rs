@@ -137,6 +137,7 @@ fn messages() {
     });
     let reasons = reasons();
     assert_eq!(reasons, Refused::ALL.iter().map(|reason| reason.name()).collect::<Vec<_>>());
+    let (reasons, later_reasons) = reasons.split_at(Refused::WrongTime as usize);
     check(
         "messages.json",
         &json!({
@@ -149,6 +150,7 @@ fn messages() {
             "commands": commands.collect::<Vec<_>>(),
             "refused": refused(),
             "reasons": reasons,
+            "reasons_of_link_3": later_reasons,
         }),
     );
 }

@@ -168,7 +168,7 @@ fn a_copy_that_lacks_a_change_of_an_earlier_release_is_refused() {
 }
 
 #[test]
-fn a_machines_own_period_is_reported_only_if_the_deployment_has_one() {
+fn a_machines_own_period_is_refused_only_if_the_deployment_has_one() {
     let stored = Folder::copy_of(&super::fixture("07d5a64b/slots/deployment"));
     let new = Folder::init(&format!("{ADDRESSES} --clients 3"));
     for (folder, has_period) in [(stored, false), (new, true)] {
@@ -178,6 +178,7 @@ fn a_machines_own_period_is_reported_only_if_the_deployment_has_one() {
             text.replace("ZIPNET_ROUND_PERIOD", "#") + "ZIPNET_ROUND_PERIOD=7s\n"
         });
         let (code, output) = install(&folder, "server-2", &[]);
-        assert_eq!((code, output.contains("its own ZIPNET_ROUND_PERIOD")), (0, has_period), "{output}");
+        let is_refused = output.contains("ZIPNET_ROUND_PERIOD=7s is invalid");
+        assert_eq!((code != 0, is_refused), (has_period, has_period), "{output}");
     }
 }

@@ -198,9 +198,10 @@ fn simultaneous_changes_of_one_setting_are_named() {
     let world = founded();
     world.must(0, "set o0 --round-period 2s");
     world.must(1, "set o1 --round-period 4s");
-    assert!(
-        world.must(1, "apply o1 o0/deployment.toml").contains("replaces your own change of round_period")
-    );
+    let refusal = world.attempt(1, "apply o1 o0/deployment.toml").unwrap_err();
+    assert!(refusal.contains("this changes the fingerprint"), "{refusal}");
+    let forced = world.must(1, "apply o1 o0/deployment.toml --force");
+    assert!(forced.contains("replaces your own change of round_period"), "{forced}");
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn a_deviation_is_reported_and_not_inherited() {
 
 #[test]
 fn a_new_member_gets_the_value_of_the_group() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 3"));
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 3 --client-settings false"));
     append(&folder, "client-2", "ZIPNET_CADENCE=2");
     append(&folder, "client-3", "ZIPNET_CADENCE=02");
     folder.ok("deployment add ./ client").assert_stdout("client-1: ZIPNET_CADENCE is unset");
@@ -46,7 +46,7 @@ fn a_new_member_gets_the_value_of_the_group() {
 
 #[test]
 fn a_single_folder_does_not_stand_for_the_group() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 2 --client-settings false"));
     let plain = folder.settings("client-2");
     std::fs::remove_dir_all(folder.file("client-2")).unwrap();
     append(&folder, "client-1", "ZIPNET_CADENCE=7 RUST_LOG=debug");

@@ -81,7 +81,7 @@ fn an_error_names_its_cause() {
         (secret.clone(), "it is not a zipnet descriptor"),
         (statement_text(&statement(1, 1, &[1])), "it is not a zipnet descriptor, but a statement"),
         (text[..text.len() / 2].to_owned(), "it is damaged or incomplete: EOF"),
-        (text.replace("descriptor 1\"", "descriptor 4\", \"layout\": 1"), "format version 4"),
+        (text.replace("descriptor 1\"", "descriptor 99\", \"layout\": 1"), "format version 99"),
         (
             with_settings().text().replace("descriptor 3", "descriptor 2"),
             "need the format `zipnet descriptor 3`",
