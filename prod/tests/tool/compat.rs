@@ -111,7 +111,7 @@ fn saved_build_info_of_those_releases_promises_no_rolling_upgrade() {
         let (code, text) = compat(Path::new("."), old, new);
         assert!(code == 1 && text.contains("  boundary crossed: link format: "), "{text}");
         assert!(!text.contains("roll"), "{text}");
-        let is_undecided = [old, new].iter().all(|build| saved.iter().any(|saved| saved == build));
+        let is_undecided = new != binary("server");
         assert_eq!(
             text.ends_with("pass the binary instead of its saved build-info\n"),
             is_undecided,

@@ -61,7 +61,7 @@ fn a_leader_waits_one_deadline_for_a_pinned_server() {
 
         play.feed(machine::Input::Unlinked { peer: absent });
         if is_back {
-            play.connect();
+            play.feed(machine::Input::Linked { peer: absent, role: Role::Server });
         }
         assert_eq!(opened(&play.wait(PERIOD)).is_empty(), waits, "server {pinned} is pinned");
         if waits {
