@@ -19,6 +19,10 @@ const LATENESS_MAX: Duration = Duration::from_secs(15);
 /// A gap of this length between two windows is closed. It is also the most that overlaps may add up to.
 const JITTER_MAX: Duration = Duration::from_secs(2);
 
+/// A window that is shorter than this, and than the period, is allowed proportionally less jitter. Otherwise a leader could
+/// open a round so short that the jitter is all of one client's chance, or none of it.
+const FULL_JITTER_SPAN: Duration = Duration::from_secs(8);
+
 /// The client's clock may be faster than the leader's by one part in this many.
 const DRIFT: u32 = 100;
 
@@ -44,6 +48,8 @@ pub struct Timeline {
     grid: Option<(Ticks, Duration)>,
     /// The end of all windows so far.
     covered: Duration,
+    /// The longest period that a header has named.
+    longest: Duration,
     /// How much of [`JITTER_MAX`] overlaps have used.
     overlaps: Duration,
     windows: u8,
@@ -87,15 +93,17 @@ impl Timeline {
         if self.grid.is_none() {
             self.covered = start;
         }
+        self.longest = self.longest.max(ticks.period());
+        let jitter = self.jitter_of(ticks.span());
         if self.windows >= WARM_UP {
-            self.allow_overlap(start, end)?;
+            self.allow_overlap(start, end, jitter)?;
         }
         self.grid = Some((ticks, end));
         if ticks.count == 0 {
             return Ok(None);
         }
 
-        let has_gap = start.saturating_sub(self.covered) > JITTER_MAX;
+        let has_gap = start.saturating_sub(self.covered) > jitter;
         let window = if has_gap { start..=end } else { start.min(self.covered)..=end };
         self.covered = self.covered.max(end);
         self.windows = self.windows.saturating_add(1);
@@ -109,11 +117,18 @@ impl Timeline {
         Some(at.saturating_add(passed).saturating_add(part(passed, DRIFT)))
     }
 
-    fn allow_overlap(&mut self, start: Duration, end: Duration) -> Result<(), Refused> {
+    /// The longest gap that is closed before a window of this length, and its longest overlap.
+    fn jitter_of(&self, span: Duration) -> Duration {
+        let full = self.longest.max(self.period()).min(FULL_JITTER_SPAN);
+        let millis = JITTER_MAX.as_millis().saturating_mul(span.min(full).as_millis());
+        Duration::from_millis(millis.checked_div(full.as_millis()).unwrap_or(0).try_into().unwrap_or(0))
+    }
+
+    fn allow_overlap(&mut self, start: Duration, end: Duration, jitter: Duration) -> Result<(), Refused> {
         let recovered = part(end.saturating_sub(self.covered), RECOVERY);
         let overlap = self.covered.min(end).saturating_sub(start);
         let overlaps = self.overlaps.saturating_sub(recovered).saturating_add(overlap);
-        if overlaps > JITTER_MAX {
+        if overlaps > JITTER_MAX || overlap > jitter {
             return Err(Refused::WrongTime);
         }
         self.overlaps = overlaps;

@@ -309,3 +309,24 @@ fn a_leader_cannot_lengthen_the_delay_of_a_described_period() {
     assert_eq!(honest.iter().filter(|answer| matches!(answer, Writes(_))).count(), 4);
     assert_eq!(written_in(true), honest);
 }
+
+/// The ticks of a header that covers the last `count` milliseconds before this time.
+fn milliseconds(at: f64, count: u16) -> Ticks {
+    let opened_ms = time(at).since(Time(0)).as_millis().try_into().unwrap();
+    Ticks { timeline: 1, opened_ms, period_ms: 1, count }
+}
+
+#[test]
+fn a_very_short_round_does_not_take_a_message_from_the_gap_before_it() {
+    let mut suspect = Member::new();
+    suspect.send(5.1, 1);
+    assert_eq!(suspect.show(5.25, START + 2, milliseconds(5.25, 1)), Cover);
+    assert_eq!(suspect.handed_back(), [1]);
+}
+
+#[test]
+fn a_short_round_whose_time_is_used_up_is_declined() {
+    let mut other = Member::new();
+    assert_eq!(other.show(5.25, START + 1, milliseconds(5.25, 1_875)), Cover);
+    assert_eq!(other.show(5.25, START + 2, milliseconds(5.25, 1_875)), Declines);
+}
