@@ -9,7 +9,6 @@
 
 use std::error::Error;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use tokio::sync::mpsc;
 use zipnet::{Config, Publisher};
@@ -35,8 +34,9 @@ async fn publish_lines(publisher: &Publisher) -> Result<(), Box<dyn Error>> {
     let (sender, mut lines) = mpsc::channel(1);
     std::thread::spawn(move || std::io::stdin().lines().try_for_each(|line| sender.blocking_send(line)));
     while let Some(line) = lines.recv().await {
-        match publisher.send_within(line?, Duration::from_secs(60)).await {
-            Ok(receipt) => println!("{:?}", receipt.delivery().await),
+        match publisher.send(line?).await {
+            // The next line must not wait for this outcome.
+            Ok(receipt) => drop(tokio::spawn(async move { println!("{:?}", receipt.delivery().await) })),
             Err(reason) => eprintln!("failed to {reason}"),
         }
     }

@@ -10,7 +10,6 @@
 //!
 //! ```no_run
 //! # async fn publish(mut messages: tokio::sync::mpsc::Receiver<String>) -> Result<(), Box<dyn std::error::Error>> {
-//! use std::time::Duration;
 //! use zipnet::{Config, Publisher};
 //!
 //! // ZIPNET_INSTANCE, ZIPNET_BOOTSTRAP, ZIPNET_SERVERS (the pins) and ZIPNET_MIN_PARTICIPANTS
@@ -18,8 +17,8 @@
 //! let publisher = Publisher::connect(config).await?;
 //! // It sends cover traffic while the program has nothing to say.
 //! while let Some(message) = messages.recv().await {
-//!     let delivery = publisher.send_within(message, Duration::from_secs(60)).await?.delivery().await;
-//!     println!("{:?} among {:?} participants", delivery.outcome, delivery.participants);
+//!     let receipt = publisher.send(message).await?;
+//!     tokio::spawn(async move { println!("{:?}", receipt.delivery().await.outcome) });
 //! }
 //! # Ok(())
 //! # }

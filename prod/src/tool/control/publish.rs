@@ -21,9 +21,6 @@ use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
 use crate::{core_dumps, flags, lines, terminal};
 
-/// The default deadline of a message without a send delay.
-const WITHIN: Duration = Duration::from_secs(120);
-
 /// How many lines are handed over before the outcome of the first. The client's queue has room for more.
 const LINES_AHEAD_MAX: usize = 500;
 
@@ -52,8 +49,8 @@ pub(crate) fn command() -> Command {
         )
         .arg(
             flags::duration_option("within").help(
-                "Deadline for each message, counted again for each line that is ahead of it [default: 2m, and \
-                 2m more for each round of the client's send delay]",
+                "Deadline for each message, counted again for each line that is ahead of it. A deadline that few \
+                 clients share can show after a stall who has not written",
             ),
         );
     with_format(command)
@@ -139,12 +136,6 @@ pub(in crate::tool) fn warn_of_remote_use(environment: &BTreeMap<String, String>
     }
 }
 
-/// How long a message may wait at this client.
-fn within(matches: &ArgMatches, client: &Status) -> Duration {
-    let rounds = client.send_delay.unwrap_or(0).saturating_add(1);
-    matches.get_one("within").copied().unwrap_or(WITHIN.saturating_mul(rounds))
-}
-
 /// The message in the argument or the file. Reading a file stops after `most + 1` bytes.
 fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, CliError> {
     let Some(path) = matches.get_one::<PathBuf>("file") else {
@@ -176,8 +167,9 @@ async fn queue(
     let status: Status = page(folder, "/status").await?;
     let has_warned = warn(&status);
 
-    let within = within(matches, &status).saturating_mul(ahead + 1);
-    let queued = order_with(folder, &format!("/publish?within_ms={}", within.as_millis()), message).await?;
+    let within = matches.get_one::<Duration>("within").map(|within| within.saturating_mul(ahead + 1));
+    let query = within.map(|within| format!("?within_ms={}", within.as_millis())).unwrap_or_default();
+    let queued = order_with(folder, &format!("/publish{query}"), message).await?;
     Ok(Queued { path: format!("/publish/{}", queued.failed_to()?["request"]), has_warned })
 }
 
