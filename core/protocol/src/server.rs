@@ -662,6 +662,14 @@ impl<C: Checks> Server<C> {
         self.advanced_at.max(self.opened_at)
     }
 
+    /// By how much an aggregator's default fold deadline at this server's period exceeds the shortest one. The
+    /// aggregator says nothing before that deadline, so it is late only so much later than a server.
+    #[must_use]
+    pub fn longer_fold(&self) -> Duration {
+        let deadline = crate::aggregator::fold_deadline_at(self.config.round_period);
+        deadline.saturating_sub(crate::aggregator::FOLD_DEADLINE_MIN)
+    }
+
     /// How many rounds this process has seen finished while it took part.
     #[must_use]
     pub fn rounds(&self) -> u64 {

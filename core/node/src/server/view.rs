@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use zipnet_core::aggregator::{FOLD_DEADLINE_MIN, fold_deadline_at};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
 use zipnet_core::layout::params::RoundParams;
@@ -191,11 +190,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             }
             let mut age = now.since(server.waits_since().max(agreed_since));
             let awaits = awaits(lacks, missing);
-            // The aggregator says nothing before its fold deadline, which grows with the period.
             if awaits == Awaits::Aggregate {
-                age = age.saturating_sub(
-                    fold_deadline_at(self.part.round_period).saturating_sub(FOLD_DEADLINE_MIN),
-                );
+                age = age.saturating_sub(server.longer_fold());
             }
             OpenRound { round: open.header.round, age, awaits }
         });

@@ -222,8 +222,11 @@ impl<C: Checks> Server<C> {
             waited >= LATE || waited.saturating_mul(2) >= self.config.round_deadline
         };
         let is_long = is_late(self.waits_since());
+        let is_folding = *reason == Abandonment::NoAggregate
+            && self.pending.is_none()
+            && !is_late(self.waits_since().after(self.longer_fold()));
         // No entry is committed during an election, so the status blames no server for that time.
-        if !is_news || (is_long && is_late(self.led_at)) {
+        if !is_news || (is_long && is_late(self.led_at) && !is_folding) {
             let (at, mut missing) = (self.now, missing.to_vec());
             if *reason == Abandonment::NoAggregate
                 && let Some(pending) = &self.pending
