@@ -652,6 +652,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
                 shortage: self.shortage(endpoint),
             },
             send_delay: self.send_delay,
+            other_period: client.other_period(),
             roster: client.last_roster().to_vec(),
             declined: client.untrusted().map(|untrusted| Declined {
                 reason: untrusted.reason,

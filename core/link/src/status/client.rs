@@ -35,6 +35,8 @@ pub struct ClientView {
     pub attendance: Attendance,
     /// The client's `ZIPNET_SEND_DELAY`.
     pub send_delay: u32,
+    /// The period of the rounds, if the client's descriptor has another.
+    pub other_period: Option<Duration>,
     /// The roster of the last round.
     pub roster: Vec<PeerId>,
     /// The last header, if the client has declined it.

@@ -295,6 +295,14 @@ fn of_client(view: &ClientView, notes: &mut Notes) {
             format!("the aggregator says that rounds wait for members: {online} online, {needed} needed");
         notes.add("members-missing", &[], text);
     }
+    if let Some(period) = view.other_period {
+        let text = format!(
+            "rounds have a period of {} s, unlike this client's descriptor, so its messages may stand out or be \
+             dropped: ask the operators for the current descriptor",
+            period.as_secs_f64()
+        );
+        notes.add("other-period", &[], text);
+    }
     let misses_rounds = view.attendance.left_out > 0 || !view.attendance.is_recently_included;
     if misses_rounds
         && let Some(path) = view.common.path

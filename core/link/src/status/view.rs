@@ -116,6 +116,8 @@ pub struct View {
     pub attendance: Attendance,
     /// A client's `ZIPNET_SEND_DELAY`.
     pub send_delay: u32,
+    /// The period of the rounds, if the client's descriptor has another.
+    pub other_period: Option<Duration>,
     /// The listed or registered clients that an aggregator's last attempt at a round lacked.
     pub absent: Vec<PeerId>,
     /// The participant floor that a server enforces, whatever the others do.
@@ -282,6 +284,7 @@ impl View {
             rounds_in_a_row: 0,
             attendance: Attendance::default(),
             send_delay: 0,
+            other_period: None,
             absent: Vec::new(),
             own_floor: 1,
             listed_clients: None,

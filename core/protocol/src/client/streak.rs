@@ -38,6 +38,12 @@ impl<C: Checks> Client<C> {
         streak.confirmed.min(self.inclusions.in_a_row())
     }
 
+    /// The period of the last round that this client sealed, if its descriptor has another.
+    #[must_use]
+    pub fn other_period(&self) -> Option<core::time::Duration> {
+        self.queue.timeline.other_period()
+    }
+
     /// Adds a round that this client seals. It has missed none if it sealed the last one that has a record.
     pub(super) fn count_round(&mut self, header: &Header, recipient: PeerId) {
         let now = self.now;

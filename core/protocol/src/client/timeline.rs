@@ -68,6 +68,13 @@ impl Timeline {
         Duration::from_millis(period_ms.unwrap_or(0).into())
     }
 
+    /// The period of the last round, if the descriptor has another.
+    #[must_use]
+    pub fn other_period(&self) -> Option<Duration> {
+        let (described_ms, (ticks, _)) = self.described_ms.zip(self.grid)?;
+        (ticks.period_ms != described_ms).then(|| ticks.period())
+    }
+
     /// Takes the ticks of a first round that the client is about to seal. `None` if they cover no time.
     ///
     /// # Errors

@@ -297,6 +297,7 @@ fn a_leader_cannot_lengthen_the_delay_of_a_described_period() {
         if is_deceived {
             let long = Ticks { period_ms: 5 * PERIOD_MS, ..ticks(START, 0) };
             assert_eq!(member.show(5.1, START + 1, long), Cover);
+            assert_eq!(member.0.machine.other_period(), Some(long.period()));
         }
         for request in 1..=4 {
             member.send(5.5, request);

@@ -82,6 +82,8 @@ pub(super) struct Board {
     pub(super) route: Option<String>,
     /// The client's note that its link is too slow.
     pub(super) slow_link: Option<String>,
+    /// The client's note that its descriptor has another period than the rounds.
+    pub(super) other_period: Option<String>,
     started: u64,
     standing: Standing,
     has_connected: bool,
@@ -110,6 +112,7 @@ impl Board {
             round_floor: 1,
             route: None,
             slow_link: None,
+            other_period: None,
             started: now,
             standing: Standing::Disconnected,
             has_connected: false,
@@ -184,6 +187,7 @@ impl Board {
         let mut warnings = Vec::from_iter(self.save_failure.as_deref().map(wording::not_saved));
         warnings.extend(self.conversation.calendar_warning().map(str::to_owned));
         warnings.extend(wording::default_period(self.period, now));
+        warnings.extend(self.other_period.as_ref().map(|note| format!("Do not write now: {note}.")));
         warnings
     }
 

@@ -156,6 +156,11 @@ fn a_client_notes_a_slow_link_only_while_it_misses_rounds() {
 }
 
 #[test]
+fn a_client_notes_a_period_that_its_descriptor_lacks() {
+    assert_notes([(View { other_period: Some(Duration::from_secs(30)), ..linked_client() }, "other-period")]);
+}
+
+#[test]
 fn a_reader_notes_which_source_it_lacks() {
     let reader = || View { reads: true, ..lonely(Role::Client) };
     let linked =
