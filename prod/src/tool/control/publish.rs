@@ -78,7 +78,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         if message.len() > most {
             return Err(lines::too_long(&params).into());
         }
-        let queued = queue(&folder, message, matches, 0).await?;
+        let queued = queue(&folder, message, matches, 0, false).await?;
         return Ok(u8::from(!report(&folder, &params, queued, matches).await));
     }
 
@@ -110,7 +110,7 @@ async fn queue_lines(
     waiting: mpsc::Sender<Queued>,
 ) -> Result<(), CliError> {
     let mut input = lines::of_stdin(params.payload_bytes());
-    let mut number = 0_u64;
+    let (mut number, mut has_warned) = (0_u64, false);
     while let Some(line) = input.recv().await {
         number += 1;
         let line = line.with_context(|| format!("failed to read line {number} of standard input"))?;
@@ -118,7 +118,8 @@ async fn queue_lines(
 
         // The outcome of one more line may be awaited already.
         let ahead = waiting.max_capacity() - waiting.capacity() + usize::from(number > 1);
-        let queued = queue(folder, message, matches, ahead as u32).await?;
+        let queued = queue(folder, message, matches, ahead as u32, has_warned).await?;
+        has_warned = queued.has_warned;
         waiting.send(queued).await.ok();
     }
     if number == 0 {
@@ -162,10 +163,11 @@ async fn queue(
     message: Vec<u8>,
     matches: &ArgMatches,
     ahead: u32,
+    has_just_warned: bool,
 ) -> Result<Queued, CliError> {
     // The client may have been absent since the previous line of the input.
     let status: Status = page(folder, "/status").await?;
-    let has_warned = warn(&status);
+    let has_warned = if has_just_warned { just_joined(&status).is_some() } else { warn(&status) };
 
     let within = matches.get_one::<Duration>("within").map(|within| within.saturating_mul(ahead + 1));
     let query = within.map(|within| format!("?within_ms={}", within.as_millis())).unwrap_or_default();
@@ -180,7 +182,8 @@ async fn report(folder: &Path, params: &RoundParams, queued: Queued, matches: &A
     while published.outcome == PENDING {
         published = page(folder, &path).await.unwrap_or_else(|reason| {
             terminal::to_stderr(&format!(
-                "error: the client accepted the message, but did not report its outcome: {reason}"
+                "error: the client accepted the message, but did not report its outcome: {reason}\n\
+                 It may still answer GET {path}"
             ));
             Published::named(Fate::Unknown.name())
         });
@@ -202,7 +205,8 @@ async fn report(folder: &Path, params: &RoundParams, queued: Queued, matches: &A
     match outcome {
         Some(Fate::Landed) => {}
         Some(Fate::Dropped) => terminal::to_stderr(
-            "note: no node could have read the message, so it is safe to publish it again, though not right after an absence or a stall; zipnet status shows what the client is waiting for",
+            "note: no node could have read the message. If this client was away or rounds\n\
+             stalled, wait before you publish it again, or its timing points to you",
         ),
         Some(Fate::Collided) if params.layout() == Layout::Coded => terminal::to_stderr(
             "note: the message was lost: its round was garbled, or overfull and not repeated to the end. It may \
