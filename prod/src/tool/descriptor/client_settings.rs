@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgMatches};
 use zipnet_facts::Variable;
-use zipnet_facts::variable::Weakens;
+use zipnet_facts::variable::{ROUND_PERIOD, Weakens};
 use zipnet_node::descriptor::{ClientSettings, Descriptor};
 
 use crate::error::{CliError, bail};
@@ -38,8 +38,13 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
 }
 
 pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
+    let is_new = !matches.contains_id("refresh");
     let is_named = ClientSettings::carried().any(|variable| matches.contains_id(variable.name));
-    toggle(descriptor, matches, is_named || !matches.contains_id("refresh"));
+    toggle(descriptor, matches, is_named || is_new);
+    let period = Variable::named(ROUND_PERIOD).and_then(Variable::default);
+    if let Some(period) = period.filter(|_| is_new && !descriptor.client_settings.is_empty()) {
+        descriptor.client_settings.set(ROUND_PERIOD, period)?;
+    }
     for variable in ClientSettings::carried() {
         let Some(value) = matches.get_one::<String>(variable.name) else { continue };
         if descriptor.client_settings.is_empty() {

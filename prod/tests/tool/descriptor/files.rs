@@ -214,9 +214,10 @@ fn create_takes_the_round_parameters_from_flags_and_variables() {
     let slots = operator.ok("create ./1 --num-slots 8").json();
     assert_eq!(
         (&slots["format"], &slots["parameters"]["num_slots"]),
-        (&json!("zipnet descriptor 3"), &json!(8))
+        (&json!("zipnet descriptor 4"), &json!(8))
     );
     assert_eq!(slots["client_settings"]["send_delay"], "3");
+    assert_eq!(slots["client_settings"]["round_period"], "3s");
     operator.run("create ./1 --row-bytes 64").assert_code(78).assert_stderr("or set ZIPNET_LAYOUT=coded");
 
     let (statement, coded) = (operator.path("1"), operator.path("coded"));
