@@ -158,7 +158,7 @@ impl Board {
             "knowledge": wording::knowledge(newest.map(|it| (it.participants, now.saturating_sub(it.arrived)))),
             "floor": wording::floor(self.membership.floor, self.round_floor),
             "kept": wording::kept(self.period),
-            "storage": self.storage_warnings(now).join(" "),
+            "storage": self.warnings(now).join(" "),
             "progress": progress.unwrap_or_default(),
             "shows_request": self.standing == Standing::Excluded || !self.has_taken_part,
             "has_just_joined": has_just_joined,
@@ -183,7 +183,7 @@ impl Board {
         snapshot
     }
 
-    fn storage_warnings(&self, now: u64) -> Vec<String> {
+    fn warnings(&self, now: u64) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.save_failure.as_deref().map(wording::not_saved));
         warnings.extend(self.conversation.calendar_warning().map(str::to_owned));
         warnings.extend(wording::default_period(self.period, now));
