@@ -243,7 +243,7 @@ class Join(unittest.TestCase):
         nodes["server-3"].stop()
         expect(hers.get_by_role("status")).to_contain_text("Rounds have stalled")
         self.write(hers, "written during the stall")
-        expect(hers.locator("#own li").first).to_contain_text("Waiting for a round")
+        expect(hers.locator("#own li").first).to_contain_text("Waiting for its round")
         expect(hers.locator("#knowledge")).to_contain_text(re.compile(r"arrived (\d\d+ seconds|\d+ minutes) ago"))
         expect(hers.locator("#notice")).to_contain_text(re.compile("new descriptor.*discards any waiting messages"))
         self.look(hers, "stalled")
@@ -251,7 +251,7 @@ class Join(unittest.TestCase):
         # Bob's program stops while a message waits.
         expect(his.get_by_role("status")).to_contain_text("Rounds have stalled")
         self.write(his, "interrupted")
-        expect(his.locator("#own li").first).to_contain_text("Waiting for a round")
+        expect(his.locator("#own li").first).to_contain_text("Waiting for its round")
         self.assertEqual(bob.stop(), 0)
         expect(his.locator("#own li").first).to_contain_text("Outcome unknown")
         his.get_by_role("textbox").fill("interrupted")
