@@ -165,6 +165,8 @@ pub enum Check {
     MessagesDelayed,
     /// A message goes only into the round that covers its moment.
     MomentKept,
+    /// A server signs first rounds no faster than its own period allows.
+    PaceKept,
     /// A leader takes an approval, or another signed command, only from the server that signed it.
     ApprovalsDirect,
     /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

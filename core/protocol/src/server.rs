@@ -23,6 +23,7 @@ use self::failure_detector::FailureDetector;
 use self::held_registrations::HeldRegistrations;
 use self::late_servers::LateServers;
 pub use self::max_absent::MaxAbsent;
+pub use self::pace::Pace;
 use self::pending_clients::PendingClients;
 pub use self::pending_clients::Shortfall;
 use self::presence::Presence;
@@ -58,6 +59,7 @@ mod invariants;
 mod late_servers;
 mod max_absent;
 mod membership;
+mod pace;
 mod pending_clients;
 mod presence;
 mod promises;
@@ -275,6 +277,7 @@ pub struct Server<C> {
     /// When the open round last advanced to another step.
     advanced_at: Time,
     clock: Clock,
+    pace: Pace,
     /// A server outside the open round's roster has registered.
     newcomer: bool,
     late: LateServers,
@@ -358,6 +361,7 @@ impl<C: Checks> Server<C> {
         );
         let committee = Committee::new(config.committee.clone(), checks.clone());
         let clock = Clock::new(config.round_period);
+        let pace = Pace::new(config.round_period, config.round_deadline);
         Self {
             config,
             checks,
@@ -384,6 +388,7 @@ impl<C: Checks> Server<C> {
             led_at: Time::default(),
             advanced_at: Time::default(),
             clock,
+            pace,
             newcomer: false,
             late: LateServers::default(),
             abandoned: None,

@@ -1,7 +1,9 @@
 //! The `pace` property: rounds follow the configured timing, and do not wait for contributions that already exist.
 //!
-//! A violation reveals a leader that opens or abandons rounds too early, or a server that does not resend a lost
-//! proposal.
+//! A violation reveals a leader that opens or abandons rounds too early, or a server that signs them too often or does not
+//! resend a lost proposal.
+
+mod signatures;
 
 use core::time::Duration;
 
@@ -11,6 +13,7 @@ use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use self::signatures::Signatures;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
@@ -27,6 +30,7 @@ standalone! {
 #[derive(Debug, Default)]
 pub(crate) struct PaceChecker {
     servers: LiteMap<PeerId, Server>,
+    signatures: Signatures,
     /// The time of the last fault or change at a server or between two servers.
     troubled_at: Time,
     cases: u64,
@@ -140,6 +144,7 @@ impl Checker for PaceChecker {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        self.signatures.see(now, subject, seen, cluster)?;
         if cluster.has_had_byzantine_server() || subject.role != Role::Server {
             return Ok(());
         }

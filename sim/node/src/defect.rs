@@ -113,6 +113,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::ServerKeysOverlap, "zipnet-canary:server-keys-overlap"),
     (Check::MessagesDelayed, "zipnet-canary:messages-delayed"),
     (Check::MomentKept, "zipnet-canary:moment-kept"),
+    (Check::PaceKept, "zipnet-canary:pace-kept"),
     (Check::ApprovalsDirect, "zipnet-canary:approvals-direct"),
     (Check::RefusalsNamed, "zipnet-canary:refusals-named"),
     (Check::HeldVerified, "zipnet-canary:held-verified"),

@@ -187,19 +187,31 @@ impl<C: Checks> Server<C> {
             && self.checks.enforce(Check::ParticipantFloor)
     }
 
+    /// Until when the signature of a first round waits, if it does.
+    fn delays_signature(&self, open: &OpenRound) -> Option<Time> {
+        if open.header.repeat.is_some() {
+            return None;
+        }
+        let is_paced = !self.promises.has_signed(open) && self.checks.enforce(Check::PaceKept);
+        if is_paced && self.now < self.pace.earliest() {
+            return Some(self.pace.earliest());
+        }
+
+        // A client that has just registered would miss this round without its attestation.
+        let until = self.opened_at.after(self.config.resend);
+        let lacks_verdict = || !self.judged_as(&open.clients, |verdict| verdict.is_none()).is_empty();
+        (self.now < until && lacks_verdict()).then_some(until)
+    }
+
     pub(super) fn attempt_sign_header(&mut self, log: LogId, header: Digest, out: &mut Outbox) {
         let (Some(open), Some(promise)) = (self.committee.open(), self.promises.current()) else { return };
         match &promise.signature {
             Some(signature) => out.push(Effect::Propose(Command::SignHeader(signature.clone()))),
             None => {
                 let round = open.header.round;
-                // Wait briefly for the attestation of a client that has just registered, or it would miss this round.
                 let is_repeat = open.header.repeat.is_some();
-                let is_early = !is_repeat && self.now < self.opened_at.after(self.config.resend);
-                if is_early && !self.judged_as(&open.clients, |verdict| verdict.is_none()).is_empty() {
-                    if let Some(retry) = self.tried.get_mut(&Want::SignHeader(header)) {
-                        retry.due = self.opened_at.after(self.config.resend);
-                    }
+                if let Some(due) = self.delays_signature(open) {
+                    self.tried.entry(Want::SignHeader(header)).and_modify(|retry| retry.due = due);
                     return;
                 }
                 // The list may change again before the round ends, so this is not part of the lasting verdict.
@@ -216,6 +228,7 @@ impl<C: Checks> Server<C> {
                 let Some(refused) = refused else { return };
                 let key_epoch = promise.key_epoch;
                 if !is_repeat && !self.promises.has_signed(open) {
+                    self.pace.signs(self.now);
                     self.promises.pending = Arc::clone(&self.pending_clients.listed);
                     self.promises.floor = self.participant_floor();
                     self.promises

@@ -7,7 +7,7 @@ use litemap::LiteMap;
 use zipnet_core::committee::Transition;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{self, Abandonment, Done, Effect, Job, Report};
-use zipnet_core::server::{Clock, Config, Input};
+use zipnet_core::server::{Clock, Config, Input, Pace};
 use zipnet_core::signatures::countersign::Topic;
 use zipnet_core::step::{self, Step};
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
@@ -63,6 +63,7 @@ pub(super) struct Server {
     keys: Keys,
     failover: Failover,
     clock: Clock,
+    pace: Pace,
     /// What the present step must send.
     mail: BTreeSet<(PeerId, Item)>,
 }
@@ -159,6 +160,7 @@ impl Server {
             config: config.clone(),
             log: Log::default(),
             clock: Clock::new(config.round_period),
+            pace: Pace::new(config.round_period, config.round_deadline),
             told: Told::default(),
             own: Own::default(),
             keys: Keys::default(),

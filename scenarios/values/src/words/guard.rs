@@ -251,6 +251,8 @@ words! {
         MessagesDelayed = "messages-delayed",
         /// A message goes only into the round that covers its moment.
         MomentKept = "moment-kept",
+        /// A server signs first rounds no faster than its own period allows.
+        PaceKept = "pace-kept",
         /// A leader takes an approval only from the server that signed it.
         ApprovalsDirect = "approvals-direct",
         /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

@@ -138,8 +138,10 @@ impl Server {
         let passes_on = matches!(turn.common, Some(machine::Input::Done(_)))
             || matches!(turn.received, Some((_, Message::Propose(_))));
         for (deed, decides) in self.deeds(turn) {
-            if decides && matches!(deed, Deed::SignHeader(_)) && self.log.series().is_none() {
-                self.own.signed_at.get_or_insert(now);
+            let is_first = matches!(deed, Deed::SignHeader(_)) && self.log.series().is_none();
+            if decides && is_first && self.own.signed_at.is_none() {
+                self.own.signed_at = Some(now);
+                self.pace.signs(now);
             }
             self.own.tried.insert(deed, now.after(resend * if deed.backs_off() { PAUSE_MAX } else { 1 }));
             if decides || !passes_on {
@@ -272,7 +274,7 @@ impl Server {
                     (told.stop.is_none() || is_repeat || self.has_signed(), "it is stopping"),
                 ],
                 Deed::SignHeader(open.digest),
-                AT_ONCE,
+                if is_repeat || own.signed_at.is_some() { AT_ONCE } else { self.pace.earliest() },
             );
             duties.add(
                 &[
