@@ -263,6 +263,12 @@ pub enum Format {
 }
 
 impl Config {
+    /// The round period in the node's descriptor, if it has one.
+    #[must_use]
+    pub fn described_period(&self) -> Option<std::time::Duration> {
+        self.descriptor.as_ref()?.client_settings.round_period()
+    }
+
     /// Reads and checks everything at once, so that an operator sees every mistake and not only the first.
     ///
     /// An empty value counts as unset. Variables that do not begin with `ZIPNET_` are ignored, except `RUST_LOG`.

@@ -224,6 +224,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             self.runner.outbox.report(Report::Applied(Transition::ClientsChanged { version, count: 0 }));
         }
 
+        self.runner.rounds.saw_period(self.runner.machine.period());
         if let Some(round) = self.runner.machine.standby_round() {
             self.runner.rounds.saw_open(round);
         }

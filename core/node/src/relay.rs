@@ -126,6 +126,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
 
         if let Some(header) = self.runner.machine.header() {
             self.runner.rounds.saw_open(header.round);
+            if header.repeat.is_none() {
+                self.runner.rounds.saw_period(header.ticks().period());
+            }
         }
         if let Some((record, ..)) = self.runner.machine.records().next_back() {
             self.runner.rounds.saw_record(host.now(), record);

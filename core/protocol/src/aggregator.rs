@@ -178,6 +178,8 @@ pub struct Aggregator<C> {
     current: Option<LiveRound>,
     /// The newest live headers of `log`, oldest first.
     headers: VecDeque<Known>,
+    /// The period that the newest first header names.
+    period: Duration,
     /// The newest live round of each earlier log. Headers up to that round are rejected as replays.
     rounds: VecDeque<(LogId, Round)>,
     records: RecordStore,
@@ -297,6 +299,7 @@ impl<C: Checks> Aggregator<C> {
             resubmitted: 0,
             current: None,
             headers: VecDeque::new(),
+            period: Duration::ZERO,
             rounds: VecDeque::new(),
             records: RecordStore::default(),
             countersignatures: None,
@@ -416,6 +419,12 @@ impl<C: Checks> Aggregator<C> {
         self.current
             .as_ref()
             .map(|current| (current.header().round, current.participants().bitmap().count_ones()))
+    }
+
+    /// The period that the newest first header names. Zero before that.
+    #[must_use]
+    pub const fn period(&self) -> Duration {
+        self.period
     }
 
     /// The newest record that it holds.

@@ -109,7 +109,8 @@ pub async fn run<H: Host>(
         driver.runner.step(host, client::Input::ParticipantFloor(part.min_participants));
         endpoint.run_effects(&mut driver);
     }
-    if let Some(period) = config.descriptor.as_ref().and_then(|it| it.client_settings.round_period()) {
+    driver.runner.rounds.describe(config);
+    if let Some(period) = config.described_period() {
         driver.runner.step(host, client::Input::RoundPeriod(period));
         endpoint.run_effects(&mut driver);
     }
@@ -245,6 +246,7 @@ impl<H: Host> ClientDriver<H> {
     fn follow(&mut self, now: Time, report: &Report) {
         match report {
             Report::Sealed { round, .. } => {
+                self.runner.rounds.saw_period(self.runner.machine.period());
                 self.inquiry.sealed_at = now;
                 self.omissions.sealed(*round);
                 self.envelopes.begin(*round);

@@ -55,6 +55,7 @@ pub async fn run<H: Host>(
         (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
     let mut driver = ReaderDriver { runner, local_pins, pins, from, warnings, output, consumer };
+    driver.runner.rounds.describe(config);
     Ok(endpoint.run(&mut driver, controls).await)
 }
 

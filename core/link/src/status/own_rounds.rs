@@ -15,8 +15,9 @@ use zipnet_core::wire::series::REPEATS_MAX;
 
 pub use super::round::series_status;
 use super::round::{Finalized, RecordView};
+use crate::config::Config;
 
-/// The upper bound of the estimate in [`OwnRounds::patience`].
+/// The upper bound of [`OwnRounds::patience`], because a leader can name any period.
 const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
 const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is recognised");
@@ -42,10 +43,10 @@ pub struct OwnRounds {
     declined: VecDeque<Round>,
     /// The newest record seen of these rounds, or of any round for a reader, and when it arrived.
     last: Option<(Finalized, Time)>,
-    /// When the newest record arrived that is not a repeat's.
-    last_first: Option<Time>,
-    /// The last two intervals between such records. Repeats follow at once, and say nothing about the round period.
-    gaps: [Duration; 2],
+    /// The round period in the node's descriptor. It takes precedence.
+    described: Option<Duration>,
+    /// The period that the headers name.
+    shown: Duration,
     /// The newest records that a client has seen, oldest first.
     records: VecDeque<RecordView>,
     /// The newest rounds that it contributed to, each with its number of participants once its record has arrived.
@@ -57,6 +58,16 @@ pub struct OwnRounds {
 impl OwnRounds {
     pub(crate) fn new(params: RoundParams) -> Self {
         Self { params, ..Self::default() }
+    }
+
+    /// Takes the round period from the node's descriptor, if that has one.
+    pub fn describe(&mut self, config: &Config) {
+        self.described = config.described_period();
+    }
+
+    /// Notes the period that the headers name.
+    pub const fn saw_period(&mut self, period: Duration) {
+        self.shown = period;
     }
 
     /// Notes that the process contributed to a round.
@@ -90,33 +101,9 @@ impl OwnRounds {
         if self.last.is_some_and(|(seen, _)| seen.round == record.round) {
             return;
         }
-        let is_repeat = series_status(&self.params, record).is_some_and(|status| status.is_repeat);
-        self.progress(now, record.round, record.participants.count_ones(), is_repeat);
-    }
-
-    /// As [`OwnRounds::saw_record`], for a round that is not a repeat.
-    #[deprecated = "use `saw_record`"]
-    pub fn saw(&mut self, now: Time, round: Round, participants: u32) {
-        if self.has(round) {
-            self.progress(now, round, participants, false);
-        }
-    }
-
-    /// As [`OwnRounds::count_record`], for a round that is not a repeat.
-    #[deprecated = "use `count_record`"]
-    pub fn count(&mut self, now: Time, round: Round, participants: u32) {
-        self.progress(now, round, participants, false);
-    }
-
-    fn progress(&mut self, now: Time, round: Round, participants: u32, is_repeat: bool) {
-        if self.last.is_some_and(|(seen, _)| seen.round == round) {
-            return;
-        }
         self.finalized = self.finalized.saturating_add(1);
+        let (round, participants) = (record.round, record.participants.count_ones());
         self.last = Some((Finalized { round, participants, age: Duration::ZERO }, now));
-        if !is_repeat && let Some(before) = self.last_first.replace(now) {
-            self.gaps = [self.gaps[1], now.since(before)];
-        }
     }
 
     /// Lists a record that a client has seen, or updates its signatures.
@@ -149,10 +136,9 @@ impl OwnRounds {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
-    /// How long a round may take, estimated by a node that does not know the round period. Uses the shorter of the last
-    /// two gaps, since the other may be a stall, and is capped in case both are.
+    /// How long a round may take: `usual`, or two periods if that is longer.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
-        usual.max(self.gaps[0].min(self.gaps[1]).saturating_mul(2).min(PATIENCE_MAX))
+        usual.max(self.described.unwrap_or(self.shown).saturating_mul(2).min(PATIENCE_MAX))
     }
 
     /// Asserts the invariants that hold between loop events.
@@ -189,7 +175,7 @@ fn remember<T>(items: &mut VecDeque<T>, item: T, limit: usize) {
 #[cfg(test)]
 mod tests {
     use zipnet_core::crypto::tree::Tree;
-    use zipnet_core::layout::coded::{Code, Decoded};
+    use zipnet_core::layout::coded::Decoded;
     use zipnet_core::types::bitmap::Bitmap;
     use zipnet_core::types::id::{Digest, LogId};
     use zipnet_core::wire::broadcast::encode;
@@ -212,16 +198,6 @@ mod tests {
             index: 0,
             chain: Digest::default(),
         }
-    }
-
-    #[test]
-    fn repeats_are_progress_but_do_not_shorten_the_estimated_period() {
-        let mut rounds = OwnRounds::new(RoundParams::coded(Code::DEFAULT));
-        for (round, at) in (1..).zip([0, 1, 60, 61, 120, 121, 122]) {
-            rounds.count_record(Time(at), &record(round, at % 60 != 0));
-        }
-        assert_eq!(rounds.gaps, [Duration::from_nanos(60); 2]);
-        assert_eq!(rounds.last(Time(122)).map(|last| last.age), Some(Duration::ZERO));
     }
 
     #[test]
@@ -264,16 +240,20 @@ mod tests {
     #[test]
     fn rounds_that_are_rare_on_purpose_do_not_stall() {
         let (usual, seconds) = (Duration::from_secs(18), Duration::from_secs);
-        for (gaps, patience) in [
-            ([0, 0], usual),
-            ([3, 3], usual),
-            ([60, 62], seconds(120)),
-            // A single stall does not raise the estimate.
-            ([3, 600], usual),
-            ([600, 3], usual),
+        for (described, shown, patience) in [
+            (None, 0, usual),
+            (None, 3, usual),
+            (None, 60, seconds(120)),
+            (None, 9_000, seconds(600)),
+            (Some(60), 0, seconds(120)),
+            (Some(3), 600, usual),
         ] {
-            let rounds = OwnRounds { gaps: gaps.map(seconds), ..OwnRounds::default() };
-            assert_eq!(rounds.patience(usual), patience, "{gaps:?}");
+            let rounds = OwnRounds {
+                described: described.map(seconds),
+                shown: seconds(shown),
+                ..OwnRounds::default()
+            };
+            assert_eq!(rounds.patience(usual), patience, "{described:?} {shown}");
         }
     }
 
@@ -289,7 +269,6 @@ mod tests {
         rounds.count_record(Time(9), &record(10, false));
         let last = Finalized { round: Round(10), participants: 3, age: Duration::from_nanos(1) };
         assert_eq!((rounds.finalized, rounds.last(Time(10))), (2, Some(last)));
-        assert_eq!(rounds.gaps, [0, 6].map(Duration::from_nanos));
     }
 
     #[test]

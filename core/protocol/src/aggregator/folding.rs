@@ -67,6 +67,9 @@ impl<C: Checks> Aggregator<C> {
             previous: header.previous.record,
             disclaimers: BTreeMap::new(),
         });
+        if header.repeat.is_none() {
+            self.period = header.ticks().period();
+        }
         self.records.expect(header.previous.round, self.now);
         self.forward_countersignatures(Topic { log, round, kind: Kind::Header }, out);
         if !is_own {

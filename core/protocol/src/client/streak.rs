@@ -38,6 +38,12 @@ impl<C: Checks> Client<C> {
         streak.confirmed.min(self.inclusions.in_a_row())
     }
 
+    /// The round period of its descriptor, or else of the last first round that it sealed. Zero without either.
+    #[must_use]
+    pub fn period(&self) -> core::time::Duration {
+        self.queue.timeline.period()
+    }
+
     /// The period of the last round that this client sealed, if its descriptor has another.
     #[must_use]
     pub fn other_period(&self) -> Option<core::time::Duration> {

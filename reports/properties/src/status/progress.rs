@@ -2,12 +2,10 @@
 
 use core::time::Duration;
 
-use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
-use zipnet_link::status::own_rounds::series_status;
 
 use crate::observation::Seen;
 
@@ -29,13 +27,12 @@ pub(super) const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unliste
 #[derive(Debug)]
 pub(super) struct Progress {
     source: Source,
-    params: RoundParams,
-    /// How long after its last round a node begins to report a stall.
+    /// How long after its last round a node may begin to report a stall.
     patience: Duration,
-    /// The last round that was not a repeat, and its time.
-    last_first: Option<(Round, Time)>,
-    /// The last two gaps between such rounds.
-    gaps: [Duration; 2],
+    /// Whether it takes the period from headers, so that its patience may be longer.
+    believes_headers: bool,
+    /// The longest period that a header may have named.
+    pub(super) period_max: Duration,
     /// The last round, and its number of participants.
     pub(super) last: Option<(Round, u32)>,
     pub(super) count: u64,
@@ -63,18 +60,19 @@ enum Source {
 
 impl Progress {
     pub(super) fn new(config: &Config) -> Self {
+        let described = config.described_period();
+        let patience = patience_at(described.unwrap_or_default());
         let (source, patience) = match &config.part {
             Part::Server(part) => (Source::Log, part.round_period + part.round_deadline),
             Part::Aggregator(_) => (Source::Unseen, PATIENCE_MIN),
-            Part::Client(_) => (Source::OwnRecords(Default::default()), PATIENCE_MIN),
-            Part::Reader(_) => (Source::Records, PATIENCE_MIN),
+            Part::Client(_) => (Source::OwnRecords(Default::default()), patience),
+            Part::Reader(_) => (Source::Records, patience),
         };
         Self {
+            believes_headers: described.is_none() && matches!(source, Source::OwnRecords(_)),
             source,
-            params: config.build.params,
             patience,
-            last_first: None,
-            gaps: Default::default(),
+            period_max: Duration::ZERO,
             last: None,
             count: 0,
             since: Time::NEVER,
@@ -103,18 +101,6 @@ impl Progress {
                 Source::OwnRecords(_) | Source::Records,
             ) if self.last.is_none_or(|(last, _)| last != *round) => {
                 self.advance(now, *round, *participants);
-            }
-            // The whole record follows its fact. Repeats come at once, and say nothing about the round period.
-            (Seen::Record(record), Source::OwnRecords(_) | Source::Records)
-                if self.since == now
-                    && self.last.is_some_and(|(last, _)| last == record.round)
-                    && self.last_first != Some((record.round, now))
-                    && series_status(&self.params, record).is_none_or(|status| !status.is_repeat) =>
-            {
-                if let Some((_, before)) = self.last_first.replace((record.round, now)) {
-                    self.gaps = [self.gaps[1], now.since(before)];
-                    self.patience = (2 * self.gaps[0].min(self.gaps[1])).clamp(PATIENCE_MIN, PATIENCE_MAX);
-                }
             }
             (Seen::Fact(Fact::GoesOn), _) => {
                 self.stall = None;
@@ -155,20 +141,18 @@ impl Progress {
     /// Whether its rounds are overdue at this time. `None` if it may think either.
     pub(super) fn is_stalled(&self, now: Time) -> Option<bool> {
         let age = now.since(self.since);
-        if self.has_drifted() || self.since == Time::NEVER || self.timely_since > self.since {
+        let longest = if self.believes_headers { patience_at(self.period_max) } else { self.patience };
+        if self.drifted_until > Some(self.since)
+            || self.since == Time::NEVER
+            || self.timely_since > self.since
+        {
             None
         } else if age + SLACK < self.patience {
             Some(false)
         } else {
-            (age > self.patience + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
+            (age > longest + if self.last.is_some() { SLACK } else { STARTING } && self.is_known())
                 .then_some(true)
         }
-    }
-
-    /// Whether a drifting clock has measured the age of the last round, or one of the gaps that determine the patience.
-    fn has_drifted(&self) -> bool {
-        let last = self.last_first.map_or(self.since, |(_, at)| at);
-        self.drifted_until.is_some_and(|until| until > last || last.since(until) < self.gaps.iter().sum())
     }
 
     pub(super) const fn has_logged_stall(&self) -> bool {
@@ -190,30 +174,35 @@ impl Progress {
     }
 }
 
+fn patience_at(period: Duration) -> Duration {
+    period.saturating_mul(2).clamp(PATIENCE_MIN, PATIENCE_MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use zipnet_core::types::id::Role;
 
     use super::*;
-    use crate::sample::{coded_record, configured, delivered, first_header, repeat_header, sealed};
+    use crate::sample::{coded_record, configured, delivered, first_header, sealed};
 
     #[test]
-    fn a_coded_client_waits_for_twice_the_gap_between_first_rounds() {
+    fn a_client_waits_for_two_periods_at_most_however_rare_its_rounds_were() {
         let at = |seconds| Time::default().after(Duration::from_secs(seconds));
-        let mut config = configured(Role::Client);
-        config.build.params = first_header(1).params;
-        let mut progress = Progress::new(&config);
-        for (round, time) in (1..).zip([0, 1, 30, 31, 60, 61]) {
-            let header = if time % 30 == 0 { first_header(round) } else { repeat_header(round, 1, 2) };
-            let record = coded_record(&header, &delivered(&[]));
-            for seen in [Seen::Fact(&sealed(round)), Seen::Fact(&record.seen()), record.whole()] {
+        let mut progress = Progress::new(&configured(Role::Client));
+        progress.period_max = Duration::from_secs(30);
+        for (round, time) in (1..).zip([0, 100, 200]) {
+            let record = coded_record(&first_header(round), &delivered(&[]));
+            for seen in [Seen::Fact(&sealed(round)), Seen::Fact(&record.seen())] {
                 progress.see(at(time), seen).unwrap();
             }
         }
-        assert_eq!([120, 122].map(|time| progress.is_stalled(at(time))), [Some(false), Some(true)]);
-        for (until, known) in [(at(0), Some(true)), (at(10), None), (Time::NEVER, None)] {
+        assert_eq!(
+            [217, 259, 261].map(|time| progress.is_stalled(at(time))),
+            [Some(false), None, Some(true)]
+        );
+        for (until, known) in [(at(200), Some(true)), (at(210), None), (Time::NEVER, None)] {
             progress.drifted_until = Some(until);
-            assert_eq!(progress.is_stalled(at(122)), known, "with a drift until {until:?}");
+            assert_eq!(progress.is_stalled(at(261)), known, "with a drift until {until:?}");
         }
     }
 }

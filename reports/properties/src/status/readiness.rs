@@ -33,7 +33,7 @@ pub(super) struct FinishedRounds {
     /// Byzantine node acted.
     disturbed_at: Time,
     /// The longest round period that any server has had.
-    period_max: Duration,
+    pub(super) period_max: Duration,
     /// Every server that has started.
     servers: BTreeSet<PeerId>,
     /// The last time at which a server was killed or exited.
