@@ -405,6 +405,8 @@ fn event_sink(
     departed: Arc<OnceLock<Instant>>,
 ) -> impl Fn(Event) + Send + Sync + use<> {
     let unanswered = Unanswered::new(link.clone(), &config.bootstrap);
+    let for_link = journal.clone();
+    link.warn_of_old_peers(move |text| for_link.tell(Fact::Warning { text: text.to_owned() }));
     move |event: Event| {
         if matches!(event, Event::Departing) {
             // Only the first event counts.

@@ -10,7 +10,7 @@
 //! - `tunnel`: QUIC over TCP; [`packets`]: its frames; `proxy`: its stream through a proxy
 //! - `reset`: ends the connections of a crashed process
 //! - [`tls`]: TLS with raw public keys; `hybrid`: its post-quantum key exchange
-//! - `unanswered`: warnings about bootstrap peers
+//! - `unanswered`, `old_peers`: warnings about bootstrap peers, and about peers of other releases
 
 use core::fmt;
 use core::time::Duration;
@@ -40,6 +40,7 @@ pub mod framing;
 mod hybrid;
 mod inbound;
 mod listener;
+mod old_peers;
 mod outbound;
 #[doc(hidden)]
 pub mod packets;
@@ -228,6 +229,11 @@ impl QuicLink {
         if let Some(udp) = self.udp() {
             udp.falls_back.store(true, Ordering::Relaxed);
         }
+    }
+
+    /// Passes on a warning when it refuses a peer of another release, at most every few minutes.
+    pub fn warn_of_old_peers(&self, warn: impl Fn(&str) + Send + Sync + 'static) {
+        self.0.listener.old_peers.report_to(Box::new(warn));
     }
 
     /// Why the last dial of `address` failed, if it did.

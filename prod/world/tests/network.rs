@@ -79,6 +79,19 @@ async fn both_ends_authenticate_each_other_and_share_a_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_warns_once_of_the_peers_of_an_earlier_release() {
+    let (node, (warn, mut warnings)) = (link("node"), tokio::sync::mpsc::unbounded_channel());
+    node.warn_of_old_peers(move |text| warn.send(text.to_owned()).unwrap());
+
+    for _ in 0..3 {
+        drop(Stranger::dial("old", Shows::KeyForAnotherProtocol, node.local_address().unwrap()).await);
+    }
+    let warning = soon("a warning", warnings.recv()).await.unwrap();
+    assert!(warning.contains("every node, member and reader must upgrade"), "{warning}");
+    assert!(warnings.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_dial_of_an_earlier_release_names_the_cause() {
     let (node, _other, _dialled, _accepted) = connected().await;
     let (_old, address) = stranger::server("old server", Shows::KeyForAnotherProtocol);

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use zipnet_link::connection::limits;
 use zipnet_link::connection::route::{Route, TcpLimits};
 
+use super::old_peers::OldPeers;
 use super::tunnel::Tunnels;
 use super::waiting::Waiting;
 use super::{HANDSHAKE_TIMEOUT, Limits, QuicConnection, TUNNEL_HANDSHAKE_TIMEOUT, socket_for};
@@ -37,6 +38,7 @@ pub(super) struct Listener {
     handshakes: Waiting,
     accepted: mpsc::Sender<QuicConnection>,
     limits: Limits,
+    pub(super) old_peers: Arc<OldPeers>,
 }
 
 /// Takes TCP connections for a node. Clones share the limits.
@@ -51,7 +53,12 @@ pub struct TcpAcceptor {
 
 impl Listener {
     pub(super) fn new(accepted: mpsc::Sender<QuicConnection>, limits: Limits) -> Self {
-        Self { handshakes: Waiting::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS), accepted, limits }
+        Self {
+            handshakes: Waiting::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS),
+            accepted,
+            limits,
+            old_peers: Arc::default(),
+        }
     }
 
     pub(super) async fn accept_udp(self, endpoint: quinn::Endpoint) {
@@ -70,10 +77,12 @@ impl Listener {
                 continue;
             };
 
-            let (accepted, limits) = (self.accepted.clone(), self.limits);
+            let Self { accepted, limits, old_peers, .. } = self.clone();
             drop(tokio::spawn(async move {
-                let handshake =
-                    async { timeout(HANDSHAKE_TIMEOUT, incoming.accept().ok()?).await.ok()?.ok() };
+                let handshake = async {
+                    let result = timeout(HANDSHAKE_TIMEOUT, async { incoming.accept()?.await }).await.ok()?;
+                    result.inspect_err(|failure| old_peers.examine(failure)).ok()
+                };
                 let quic = place.unless_evicted(handshake).await?;
                 drop(place);
                 accepted.send(QuicConnection::new(quic, Route::Udp, None, limits)?).await.ok()
@@ -112,11 +121,17 @@ impl TcpAcceptor {
         let unregistered = Arc::new(self.unregistered.enter(from)?);
         let file = Arc::clone(&self.files).try_acquire_owned().ok()?;
 
-        let Listener { accepted, limits, .. } = self.listener.clone();
+        let Listener { accepted, limits, old_peers, .. } = self.listener.clone();
         let (tunnels, place) = (Arc::clone(&self.tunnels), Arc::downgrade(&unregistered));
         let serve = async move {
-            let handshake =
-                async { timeout(TUNNEL_HANDSHAKE_TIMEOUT, tunnels.accept(stream)).await.ok()?.ok() };
+            let handshake = async {
+                let result = timeout(TUNNEL_HANDSHAKE_TIMEOUT, tunnels.accept(stream)).await.ok()?;
+                if let Some(failure) = result.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref())
+                {
+                    old_peers.examine(failure);
+                }
+                result.ok()
+            };
             let tunnel = pending.unless_evicted(handshake).await?;
             drop(pending);
 

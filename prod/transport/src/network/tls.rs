@@ -104,14 +104,22 @@ pub(super) fn peer(connection: &quinn::Connection) -> Option<PeerId> {
 
 /// Why a handshake has failed, for an operator.
 pub(super) fn explain(failure: &quinn::ConnectionError) -> String {
-    let mismatches = [AlertDescription::NoApplicationProtocol, AlertDescription::HandshakeFailure];
-    let codes = mismatches.map(|alert| quinn::TransportErrorCode::crypto(alert.into()));
-    match failure {
-        quinn::ConnectionError::ConnectionClosed(close) if codes.contains(&close.error_code) => {
-            "it runs a release that cannot link with this one; upgrade the older of the two".to_owned()
-        }
-        other => other.to_string(),
+    if is_other_release(failure) {
+        "it runs a release that cannot link with this one; upgrade the older of the two".to_owned()
+    } else {
+        failure.to_string()
     }
+}
+
+/// Whether either end has found no protocol id or key exchange in common.
+pub(super) fn is_other_release(failure: &quinn::ConnectionError) -> bool {
+    let code = match failure {
+        quinn::ConnectionError::ConnectionClosed(close) => close.error_code,
+        quinn::ConnectionError::TransportError(error) => error.code,
+        _ => return false,
+    };
+    let mismatches = [AlertDescription::NoApplicationProtocol, AlertDescription::HandshakeFailure];
+    mismatches.map(|alert| quinn::TransportErrorCode::crypto(alert.into())).contains(&code)
 }
 
 const SUPPORTED: &str = "the provider has what TLS 1.3 and QUIC need";
