@@ -31,6 +31,7 @@ mod control;
 mod deployment;
 mod descriptor;
 mod examples;
+mod folder_version;
 mod help;
 mod inspect;
 mod invisible;

@@ -71,6 +71,10 @@ pub const STATEMENT: Format<'static> = Format::new("statement", 1);
 pub const HISTORY: Format<'static> = Format::new("history", 1);
 /// `deployment.toml`, and the requests of `zipnet deployment`.
 pub const DEPLOYMENT: Format<'static> = Format::new("deployment", 3).reads_from(1);
+/// The folders of `zipnet deployment`. Version 1 has no file with its version.
+pub const DEPLOYMENT_FOLDER: Format<'static> = Format::new("deployment_folder", 2).reads_from(1);
+/// The folders of `zipnet join`. Version 1 has no file with its version.
+pub const MEMBER_FOLDER: Format<'static> = Format::new("member_folder", 2).reads_from(1);
 /// The index and the record files of `zipnet archive`.
 pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
@@ -105,6 +109,8 @@ pub const STORED: &[Format<'static>] = &[
     ARCHIVE,
     HISTORY,
     DEPLOYMENT,
+    DEPLOYMENT_FOLDER,
+    MEMBER_FOLDER,
     CONVERSATION,
     OFFER,
 ];
@@ -113,7 +119,7 @@ pub const SIMULATOR: &[Format<'static>] = &[SCENARIO, TRACE, RESULTS, BASELINE];
 
 impl core::fmt::Display for Format<'_> {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        write!(f, "{:<16}{}", self.name, self.version)?;
+        write!(f, "{:<19}{}", self.name, self.version)?;
         if self.oldest < self.version {
             write!(f, " (reads {} and later)", self.oldest)?;
         }

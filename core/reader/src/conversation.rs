@@ -9,7 +9,7 @@ use zipnet_core::types::id::{LogId, Round};
 use zipnet_core::wire::broadcast::{Contents, Verdict};
 
 use self::expiry::Expiry;
-pub use self::file::{Journal, NewerFormat, VERSION, Write, version_of};
+pub use self::file::{Journal, NewerFormat, VERSION, Write};
 pub use self::list::{Arrival, Entry, Kind, List, Place};
 use self::presence::Presence;
 use self::recovery::Recovered;

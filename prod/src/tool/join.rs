@@ -5,7 +5,7 @@
 //! `location` finds the member's `folder`, or `resume` does without a descriptor, and repeats the `options` in its
 //! advice. `consent` guards the descriptor in it, and `confirmation` guards a folder that adds to the `memberships` in
 //! the user's `state_roots`. `settings` and `proxy` configure the client, and `service` installs the command for
-//! systemd.
+//! systemd. `upgrade` converts the folders of earlier releases.
 
 mod board;
 mod confirmation;
@@ -25,6 +25,7 @@ mod service;
 pub(super) mod session;
 mod settings;
 mod state_roots;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -186,7 +187,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         );
     };
     let proxy = proxy.settle(&path, false)?;
-    let period = keep::at_start(&path, period, environment).await;
+    // A member who leaves can be identified, so a full disk must not stop it.
+    upgrade::upgrade(&folder, environment).await.unwrap_or_else(|error| warn(&error.to_string()));
+    let period = keep::at_start(&path, period);
     folder.keep(&descriptor, unconfirmed.as_ref())?;
     confirmation::confirm(&path, expected)?;
     let (secret, peer) = folder.identity()?;

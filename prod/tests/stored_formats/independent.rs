@@ -187,6 +187,48 @@ fn a_member_sees_other_operators_and_consents_with_their_fingerprint() {
 }
 
 #[test]
+fn a_deployment_folder_is_upgraded_by_its_first_change() {
+    let folders = Folders::unpack(STORED);
+    let names = stored("alice/member-names");
+    fs::write(folders.path("alice/member-names"), names.replace("# frank", "# frank.request")).unwrap();
+
+    folders.zipnet("deployment remove alice frank --dry-run").assert_code(0);
+    assert!(!folders.path("alice/.version").exists());
+
+    folders.zipnet("deployment remove alice frank").assert_code(0);
+    assert_eq!(folders.read("alice/member-names"), names);
+    assert_eq!(
+        folders.read("alice/.version"),
+        fs::read_to_string(fixture("folder-versions/deployment")).unwrap()
+    );
+}
+
+#[test]
+fn a_members_folder_is_upgraded_by_its_first_change() {
+    let folders = Folders::unpack(STORED);
+    folders.zipnet("join frank/descriptor.json --state-dir frank --request-to copy --keep 3d").assert_code(0);
+    assert_eq!(
+        folders.read("frank/.version"),
+        fs::read_to_string(fixture("folder-versions/member")).unwrap()
+    );
+    assert_eq!(folders.requester("copy"), member("frank"));
+}
+
+#[test]
+fn the_folders_of_a_later_release_are_left_alone() {
+    let folders = Folders::unpack(STORED);
+    for (folder, command) in [
+        ("alice", "deployment remove alice frank"),
+        ("frank", "join frank/descriptor.json --state-dir frank --keep 0s"),
+    ] {
+        fs::write(folders.path(&format!("{folder}/.version")), "\u{feff}zipnet folder 3\r\n").unwrap();
+        folders.zipnet(command).assert_code(1).assert_stderr("a later release has written this folder");
+    }
+    assert_eq!(folders.read("alice/deployment.toml"), stored("alice/deployment.toml"));
+    assert!(!folders.path("frank/keep").exists());
+}
+
+#[test]
 fn a_renamed_request_corrects_a_members_name() {
     let folders = Folders::unpack(STORED);
     for (file, note) in [("erin.request", "has the same name"), ("desk7.request.txt", "is named desk7 ")] {

@@ -170,7 +170,7 @@ mod tests {
         let json: Value = serde_json::from_str(&json).unwrap();
         for format in [formats::NETWORK, formats::STORED, formats::SIMULATOR].concat() {
             assert_eq!(json["formats"][format.name], format.version, "{}", format.name);
-            assert!(human.contains(&format!("\n  {:<16}{}", format.name, format.version)), "{human}");
+            assert!(human.contains(&format!("\n  {:<19}{}", format.name, format.version)), "{human}");
         }
         assert_eq!(json["oldest_formats"]["state"], 1);
         assert!(human.lines().all(|line| line.len() <= 80), "{human}");

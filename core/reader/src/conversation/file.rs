@@ -62,7 +62,7 @@ struct Line {
 
 /// The version in a file's header, if that is intact.
 #[must_use]
-pub fn version_of(text: &str) -> Option<u32> {
+fn version_of(text: &str) -> Option<u32> {
     lines(text).next()?.trim().strip_prefix(HEADER)?.parse().ok()
 }
 

@@ -9,6 +9,7 @@ use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use super::confirmation::Unconfirmed;
+use super::upgrade;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
@@ -30,8 +31,9 @@ const RETRY: Duration = Duration::from_secs(5);
 pub(super) struct MemberFolder(StateFolder);
 
 impl MemberFolder {
-    /// Creates the folder if necessary. `None` if another process has locked it.
+    /// Creates the folder if necessary. `None` if another process has locked it. Fails for one of a later release.
     pub(super) fn lock(path: &Path) -> Result<Option<Self>, CliError> {
+        upgrade::is_due(path)?;
         let folder = match StateFolder::open(path) {
             Ok(folder) => Self(folder),
             Err(FolderError::Taken { .. }) => return Ok(None),
@@ -115,7 +117,7 @@ impl MemberFolder {
         drop(std::fs::remove_file(self.path().join(PAGE)));
     }
 
-    fn write(&self, name: &str, text: &str) -> Result<PathBuf, CliError> {
+    pub(super) fn write(&self, name: &str, text: &str) -> Result<PathBuf, CliError> {
         let path = self.path().join(name);
         // A link is replaced, because its target could change without the member's consent.
         if !path.is_symlink() && self.0.read(name).is_ok_and(|stored| stored.as_deref() == Some(text)) {

@@ -4,23 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use zipnet_transport::folder::StateFolder;
 use zipnet_transport::system::wall_clock;
 
 use super::board::wording;
+use super::folder::MemberFolder;
 use super::period::Period;
-use super::{DISCARDS, folder, memory, say, service, warn};
+use super::upgrade::{self, upgrade};
+use super::{DISCARDS, memory, say, warn};
 use crate::error::{CliError, Context as _, bail};
 
 /// The period of a program that starts with this folder. `given` is that of the flag.
-pub(super) async fn at_start(
-    path: &Path,
-    given: Option<Duration>,
-    environment: &BTreeMap<String, String>,
-) -> Period {
+pub(super) fn at_start(path: &Path, given: Option<Duration>) -> Period {
     let today = wall_clock();
-    let of_service = || service::period(folder::read_identity(path).ok()?.1, environment).map(Period::chosen);
-    let known = given.map(Period::chosen).or_else(|| Period::stored(path)).or_else(of_service);
+    let known = given.map(Period::chosen).or_else(|| Period::stored(path));
     let period = known.unwrap_or_else(|| Period::assumed(path, today)).corrected(today);
 
     if let Some(notice) = wording::default_period(period, today) {
@@ -30,7 +26,7 @@ pub(super) async fn at_start(
             "This folder has kept no messages, and still keeps none. To keep them for a week, pass --keep 7d once.",
         );
     }
-    if let Err(error) = apply(path, period, environment).await {
+    if let Err(error) = apply(path, period) {
         warn(&format!("{error}. Repeat any --keep at the next start."));
     }
     period
@@ -43,27 +39,26 @@ pub(super) async fn change(
     environment: &BTreeMap<String, String>,
 ) -> Result<(), CliError> {
     let Some(period) = given.map(Period::chosen) else { return Ok(()) };
-    if memory::is_first_version(path) && StateFolder::check_free(path).is_err() {
-        bail!(
-            "the running zipnet join cannot change its period: stop it first, or update\nits service with --install-service.\n{DISCARDS}"
-        );
+    if upgrade::is_due(path)? {
+        let Some(folder) = MemberFolder::lock(path)? else {
+            bail!(
+                "the running zipnet join cannot change its period: stop it first, or update\nits service with --install-service.\n{DISCARDS}"
+            );
+        };
+        // Deleting may be what makes room for the upgrade.
+        apply(path, period)?;
+        upgrade(&folder, environment).await?;
+    } else {
+        apply(path, period)?;
     }
-    apply(path, period, environment).await?;
     say(&format!("The group's messages are {}.", wording::kept(period).to_lowercase()));
     Ok(())
 }
 
-async fn apply(path: &Path, period: Period, environment: &BTreeMap<String, String>) -> Result<(), CliError> {
+fn apply(path: &Path, period: Period) -> Result<(), CliError> {
     // Deleting comes first, because it may be what makes room.
     if period.length.is_zero() {
         memory::delete_files(path).path_context("failed to delete the conversation in", path)?;
     }
-    period.store(path).path_context("failed to store the period in", path)?;
-
-    if let Ok((_, member)) = folder::read_identity(path)
-        && service::period(member, environment).is_some_and(|named| named != period.length)
-    {
-        service::remove_period(member, environment).await.context("failed to update the service")?;
-    }
-    Ok(())
+    period.store(path).path_context("failed to store the period in", path)
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::formats::CONVERSATION;
-use zipnet_reader::conversation::{Journal, Moment, VERSION, Write, version_of};
+use zipnet_reader::conversation::{Journal, Moment, VERSION, Write};
 use zipnet_transport::clock::Clock;
 use zipnet_transport::folder::{StateFolder, UNFINISHED};
 use zipnet_transport::system::wall_clock;
@@ -208,12 +208,6 @@ pub(super) fn now() -> Moment {
 /// Removes every file into which the program writes messages.
 pub(super) fn delete_files(folder: &Path) -> io::Result<()> {
     remove(&unfinished(folder)).and(remove(&folder.join(FILE)))
-}
-
-/// Whether release 0.1.3 has last written the file. A running program of that release follows no stored period.
-pub(super) fn is_first_version(folder: &Path) -> bool {
-    let bytes = zipnet_input::bytes(&folder.join(FILE), FILE_BYTES_MAX).unwrap_or_default();
-    version_of(&files::decode(&bytes)) == Some(1)
 }
 
 /// The copy that a crash during a replacement leaves.

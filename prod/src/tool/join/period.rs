@@ -29,7 +29,7 @@ impl Period {
         Self { length, applies_from: None }
     }
 
-    /// For a folder without a stored period, which may be from release 0.1.3 or earlier.
+    /// For a folder whose period is missing or damaged. Nothing is deleted without notice, or newly stored.
     pub(super) fn assumed(folder: &Path, today: u64) -> Self {
         if folder.join(memory::FILE).exists() {
             Self { length: DEFAULT, applies_from: Some(today.saturating_add(NOTICE_S)) }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use tokio::process::Command;
 use zipnet::PeerId;
-use zipnet_facts::duration::parse_lenient;
 use zipnet_transport::http;
 
 use crate::error::{CliError, Context as _, bail};
@@ -61,36 +59,11 @@ pub(super) async fn stop(member: PeerId, environment: &BTreeMap<String, String>)
     Ok(())
 }
 
-/// The period in the member's unit. Release 0.1.3 has always written one.
-pub(super) fn period(member: PeerId, environment: &BTreeMap<String, String>) -> Option<Duration> {
-    let (folder, name) = place(member, environment).ok()?;
-    let text = zipnet_input::verbatim(folder.join(format!("{name}.service"))).ok()?;
-    split_period(&text).map(|(period, _)| period)
-}
-
-/// Takes the period out of the member's unit, where it would replace the folder's at each start.
-pub(super) async fn remove_period(
+/// The folder and the name of the member's unit.
+pub(super) fn place(
     member: PeerId,
     environment: &BTreeMap<String, String>,
-) -> Result<(), CliError> {
-    let (folder, name) = place(member, environment)?;
-    let path = folder.join(format!("{name}.service"));
-    let text = zipnet_input::verbatim(&path).path_context("failed to read", &path)?;
-    let Some((_, rest)) = split_period(&text) else { return Ok(()) };
-    files::replace_privately(&folder, &path, &rest).path_context("failed to write", &path)?;
-    systemctl(&["daemon-reload"]).await
-}
-
-/// A unit's period, and its text without that.
-fn split_period(unit: &str) -> Option<(Duration, String)> {
-    let (before, rest) = unit.split_once(r#" "--keep" ""#)?;
-    let (value, after) = rest.split_once('"')?;
-    let (period, _) = parse_lenient(value).ok()?;
-    Some((period, format!("{before}{after}")))
-}
-
-/// The folder and the name of the member's unit.
-fn place(member: PeerId, environment: &BTreeMap<String, String>) -> Result<(PathBuf, String), CliError> {
+) -> Result<(PathBuf, String), CliError> {
     let set = |name: &str| environment.get(name).filter(|value| !value.is_empty()).map(PathBuf::from);
     let base = set("XDG_CONFIG_HOME").or_else(|| Some(set("HOME")?.join(".config")));
     let folder = base.ok_or("failed to install the service: HOME is not set")?.join("systemd/user");
@@ -175,7 +148,7 @@ fn quoted(word: &Path) -> Result<String, CliError> {
     Ok(format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"").replace('%', "%%")))
 }
 
-async fn systemctl(order: &[&str]) -> Result<(), CliError> {
+pub(super) async fn systemctl(order: &[&str]) -> Result<(), CliError> {
     let done = match Command::new("systemctl").arg("--user").args(order).output().await {
         Err(reason) if reason.kind() == std::io::ErrorKind::NotFound => return Err(NO_SYSTEMD.into()),
         done => done.context("systemctl")?,
@@ -189,14 +162,6 @@ async fn systemctl(order: &[&str]) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_period_is_taken_out_of_an_older_unit() {
-        let (period, rest) =
-            split_period(include_str!("../../../tests/fixtures/4881d415/members/join.service")).unwrap();
-        assert_eq!(period.as_secs() / 86_400, 36_525);
-        assert!(rest.contains(r#" "--within" "30m" "--listen" "#), "{rest}");
-    }
 
     #[test]
     fn a_unit_has_only_the_shells_proxy() {

@@ -11,7 +11,7 @@ use super::writes::{Files, Mode};
 use crate::error::CliError;
 
 /// Each line is `ID # NAME`.
-const FILE: &str = "member-names";
+pub(super) const FILE: &str = "member-names";
 
 /// The name of the request in every member's folder, which says nothing about its member.
 const UNNAMED: &str = "member";
@@ -52,17 +52,16 @@ pub(crate) fn all(files: &Files) -> Result<BTreeMap<PeerId, String>, CliError> {
     Ok(entries(&text).map(|(peer, name)| (peer, name.to_owned())).collect())
 }
 
-/// Release 0.1.2 names the member of `NAME.request.txt` with the suffix, so that is optional.
 pub(crate) fn find(files: &Files, name: &str) -> Result<BTreeSet<PeerId>, CliError> {
     let text = files.text(Path::new(FILE))?.unwrap_or_default();
-    Ok(entries(&text).filter(|(_, known)| bare(known) == bare(name)).map(|(peer, _)| peer).collect())
+    Ok(entries(&text).filter(|(_, known)| *known == bare(name)).map(|(peer, _)| peer).collect())
 }
 
 fn name_of(path: &Path) -> String {
     bare(&path.file_stem().unwrap_or_default().to_string_lossy()).replace(is_hidden, " ").trim().to_owned()
 }
 
-fn bare(name: &str) -> &str {
+pub(super) fn bare(name: &str) -> &str {
     name.strip_suffix(".request").unwrap_or(name)
 }
 

@@ -57,7 +57,7 @@ pub(crate) fn recall(
         own.keys = keys
             .ok_or_else(|| files.unreadable(path, "expected your public operator key, as 64 hex digits"))?;
     }
-    // Releases up to 0.1.2 do not write that file, but their rotation leaves its statement.
+    // A statement that was signed here for one of the folder's servers shows the key too.
     if own.keys.is_empty() {
         let naming = statements::signed_here(stored)
             .filter(|statement| !statement.declares.servers.is_disjoint(&own.servers));

@@ -11,6 +11,7 @@ use crate::error::{CliError, Context as _};
 use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::report::{Report, progress};
 use crate::tool::deployment::files::statements;
+use crate::tool::deployment::files::upgrade;
 use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::derive::Derivation;
@@ -184,6 +185,7 @@ impl Deployment {
                 .for_each(|_| self.report.changed(file::NAME, "rewritten without your comments".to_owned()));
             self.files.update(file::NAME, &description, Mode::Public);
         }
+        upgrade::stamp(&mut self.files);
         self.files.update(APPLIED, &description, Mode::Public);
         self.files.update(descriptor::FILE, &descriptor, Mode::Public);
         let change = hex::encode(&zipnet_world::world::random()[..8]);

@@ -1,0 +1,76 @@
+//! Brings a member's folder from any earlier release to the current version.
+//!
+//! In version 1, the period for which messages stay may be an argument of the member's service instead of a file.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use zipnet::PeerId;
+use zipnet_facts::duration::parse_lenient;
+use zipnet_facts::formats::MEMBER_FOLDER;
+
+use super::folder::{self, MemberFolder};
+use super::period::Period;
+use super::service;
+use crate::error::{CliError, Context as _};
+use crate::files;
+use crate::tool::folder_version;
+
+/// Whether the folder has an earlier version. Fails for a later one.
+pub(super) fn is_due(folder: &Path) -> Result<bool, CliError> {
+    folder_version::is_outdated(MEMBER_FOLDER, folder)
+}
+
+/// Does nothing for a current folder. The version is written last, so an interrupted upgrade is repeated.
+pub(super) async fn upgrade(
+    folder: &MemberFolder,
+    environment: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
+    if !is_due(folder.path())? {
+        return Ok(());
+    }
+    if let Ok((_, member)) = folder::read_identity(folder.path()) {
+        move_period(member, folder.path(), environment).await.context("failed to update the service")?;
+    }
+    folder.write(folder_version::FILE, &folder_version::text(MEMBER_FOLDER)).map(drop)
+}
+
+/// Takes the period out of the member's unit, where it would replace the folder's at each start.
+async fn move_period(
+    member: PeerId,
+    folder: &Path,
+    environment: &BTreeMap<String, String>,
+) -> Result<(), CliError> {
+    let Ok((units, name)) = service::place(member, environment) else { return Ok(()) };
+    let path = units.join(format!("{name}.service"));
+    let unit = zipnet_input::verbatim(&path).unwrap_or_default();
+    let Some((length, rest)) = split_period(&unit) else { return Ok(()) };
+
+    if Period::stored(folder).is_none() {
+        Period::chosen(length).store(folder).path_context("failed to store the period in", folder)?;
+    }
+    files::replace_privately(&units, &path, &rest).path_context("failed to write", &path)?;
+    service::systemctl(&["daemon-reload"]).await
+}
+
+/// A unit's period, and its text without that.
+fn split_period(unit: &str) -> Option<(Duration, String)> {
+    let (before, rest) = unit.split_once(r#" "--keep" ""#)?;
+    let (value, after) = rest.split_once('"')?;
+    let (period, _) = parse_lenient(value).ok()?;
+    Some((period, format!("{before}{after}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_period_is_taken_out_of_an_older_unit() {
+        let (period, rest) =
+            split_period(include_str!("../../../tests/fixtures/4881d415/members/join.service")).unwrap();
+        assert_eq!(period.as_secs() / 86_400, 36_525);
+        assert!(rest.contains(r#" "--within" "30m" "--listen" "#), "{rest}");
+    }
+}
