@@ -265,7 +265,7 @@ pub enum Format {
 impl Config {
     /// The round period in the node's descriptor, if it has one.
     #[must_use]
-    pub fn described_period(&self) -> Option<std::time::Duration> {
+    pub fn described_period(&self) -> Option<Duration> {
         self.descriptor.as_ref()?.client_settings.round_period()
     }
 
