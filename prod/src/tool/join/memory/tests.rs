@@ -1,5 +1,3 @@
-use std::collections::BTreeMap;
-
 use tempfile::TempDir;
 use zipnet_core::types::id::Digest;
 
@@ -119,13 +117,13 @@ fn a_deletion_takes_effect_in_a_running_program() {
     }
 }
 
-#[tokio::test]
-async fn a_period_stays_until_the_member_names_another() {
+#[test]
+fn a_period_stays_until_the_member_names_another() {
     let folder = with_file(FIXTURE);
     fs::write(unfinished(folder.path()), FIXTURE).unwrap();
     for length in [13 * WEEK, Duration::ZERO] {
-        keep::at_start(folder.path(), Some(length), &BTreeMap::new()).await;
-        assert_eq!(keep::at_start(folder.path(), None, &BTreeMap::new()).await, Period::chosen(length));
+        keep::at_start(folder.path(), Some(length));
+        assert_eq!(keep::at_start(folder.path(), None), Period::chosen(length));
         assert_eq!(stored(&folder).contains("Thursday"), !length.is_zero());
     }
 }
