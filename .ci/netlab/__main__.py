@@ -1,16 +1,27 @@
 """Sets up the nodes' network, and runs the checks or the measurements side by side."""
 
 import sys
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
-from . import checks, measurements
+from . import checks, measurements, members, upgrade
 from .site import set_up_nodes
 
 
 def main() -> None:
-    if sys.argv[1:] not in ([], ["measure"]):
-        sys.exit("usage: .ci/networks [measure]")
-    tasks = measurements.ALL if sys.argv[1:] else checks.ALL
+    tasks: list[Callable[[], str]]
+    match sys.argv[1:]:
+        case []:
+            tasks = checks.ALL
+        case ["measure"]:
+            tasks = measurements.ALL
+        case ["members"]:
+            tasks = members.ALL
+        case ["upgrade", old, new]:
+            tasks = [partial(upgrade.run, old, new)]
+        case _:
+            sys.exit("usage: .ci/networks [measure | members | upgrade OLD NEW]")
 
     set_up_nodes()
     with ThreadPoolExecutor(len(tasks)) as pool:

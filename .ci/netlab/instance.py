@@ -15,6 +15,7 @@ from .site import NODES_NAME, Site
 
 # These clients run beside the nodes, so that rounds go on without any member.
 DAEMONS = 2
+NODES = ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"]
 
 _ports = itertools.count(4100)
 _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -55,13 +56,16 @@ class Instance:
             capture_output=True,
         )
 
-        for node in ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"]:
-            role = node.split("-")[0]
-            variables = {"ZIPNET_FOLD_DEADLINE": fold_deadline} if role == "aggregator" else {}
-            command = f"cd {self.folder / node} && exec zipnet-{role} --config node.env"
-            start(self.folder / f"{node}.log", command, **variables)
+        self.fold_deadline = fold_deadline
+        self.nodes = [self.start_node(node) for node in NODES]
         start(self.folder / "reader.log", f"exec zipnet tail --descriptor {self.descriptor} --format json")
         until("a round has finished", self.participants)
+
+    def start_node(self, node: str) -> "subprocess.Popen[bytes]":
+        role = node.split("-")[0]
+        variables = {"ZIPNET_FOLD_DEADLINE": self.fold_deadline} if role == "aggregator" else {}
+        command = f"cd {self.folder / node} && exec zipnet-{role} --config node.env"
+        return start(self.folder / f"{node}.log", command, **variables)
 
     def participants(self) -> list[int]:
         """How many clients took part in each confirmed round so far."""
@@ -93,6 +97,9 @@ class Member:
     def page(self) -> Any:
         return json.loads(self._request("state/0"))
 
+    def messages(self) -> list[str]:
+        return [entry["text"] for entry in self.page()["entries"] if entry["kind"] == "message"]
+
     def send(self, text: str) -> None:
         self._request("own", "--data-binary", text)
 
@@ -102,8 +109,8 @@ class Member:
     def await_round(self) -> None:
         until(f"{self.folder} takes part", lambda: self.page()["phase"] == "taking-part")
 
-    def await_message(self, text: str) -> None:
-        until(f"{self.folder} lists {text!r}", lambda: any(it["text"] == text for it in self.page()["entries"]))
+    def await_message(self, text: str, seconds: float = 90) -> None:
+        until(f"{self.folder} lists {text!r}", lambda: text in self.messages(), seconds)
 
     def _request(self, path: str, *options: str) -> bytes:
         page, token = (self.folder / "page-address").read_text().strip().split("#")
