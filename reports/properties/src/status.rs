@@ -172,7 +172,7 @@ impl StatusChecker {
             own.progress.drifted_until = cluster.clock_wrong_until(subject.node);
         }
         own.progress.period_max =
-            if cluster.has_had_byzantine_node() { Duration::MAX } else { self.finished.period_max };
+            if cluster.has_had_byzantine_node() { Duration::MAX } else { self.finished.period_max() };
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
             Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {

@@ -53,6 +53,11 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let mut expected = Expected::default();
     expected.undecided.extend(["warning", "list-missing", "members-missing"]);
     expected.undecided.extend(OF_OFFERS);
+    let may_differ = |described| {
+        reading.cluster.has_had_byzantine_node()
+            || reading.all.finished.periods.iter().any(|it| *it != described)
+    };
+    expected.undecided.extend(own.described_period.is_some_and(may_differ).then_some("other-period"));
     match &own.part {
         Part::Server(part) => of_server(reading, part, &mut expected),
         _ if now.since(own.relinked_at) < RELINKED => return Ok(()),

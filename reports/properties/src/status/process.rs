@@ -22,6 +22,7 @@ pub(super) struct Process {
     pub(super) peer: PeerId,
     pub(super) part: Part,
     pub(super) has_descriptor: bool,
+    pub(super) described_period: Option<Duration>,
     pub(super) has_client_list: bool,
     /// The number of clients on a server's current list.
     pub(super) listed_clients: Option<usize>,
@@ -156,6 +157,7 @@ impl Process {
             peer: subject.peer,
             part: config.part.clone(),
             has_descriptor: config.descriptor.is_some(),
+            described_period: config.described_period(),
             has_client_list: config.allowed_clients.is_some(),
             pending_clients: config.pending_clients.len(),
             has_had_pending: !config.pending_clients.is_empty(),

@@ -32,8 +32,8 @@ pub(super) struct FinishedRounds {
     /// The last time at which a fault was active, a server started, ended or rejected another's evidence, or a
     /// Byzantine node acted.
     disturbed_at: Time,
-    /// The longest round period that any server has had.
-    pub(super) period_max: Duration,
+    /// Every round period that a server has had.
+    pub(super) periods: BTreeSet<Duration>,
     /// Every server that has started.
     servers: BTreeSet<PeerId>,
     /// The last time at which a server was killed or exited.
@@ -51,6 +51,10 @@ struct FinishedRound {
 }
 
 impl FinishedRounds {
+    pub(super) fn period_max(&self) -> Duration {
+        self.periods.last().copied().unwrap_or_default()
+    }
+
     pub(super) fn live_log(&self) -> Option<LogId> {
         self.rounds.back().map(|newest| newest.log)
     }
@@ -88,7 +92,7 @@ impl FinishedRounds {
 
         if let Seen::Configured(config) = seen {
             if let Part::Server(part) = &config.part {
-                self.period_max = self.period_max.max(part.round_period);
+                self.periods.insert(part.round_period);
             }
             self.shown.remove(&subject.node);
         } else if let Seen::Status(view) = seen
@@ -168,7 +172,7 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
         let Some(newest) = evidence.last() else {
             return Err("says that it takes part, but no confirmed record has had it".to_owned());
         };
-        if measured_age(reading, newest.sealed_at) > recent_for(all.finished.period_max) + SLACK {
+        if measured_age(reading, newest.sealed_at) > recent_for(all.finished.period_max()) + SLACK {
             let age = now.since(newest.sealed_at).as_secs();
             return Err(format!("says that it takes part, but sealed its last confirmed round {age} s ago"));
         }
