@@ -105,7 +105,8 @@ fn describe(instance: &Instance) -> String {
         &statement,
     ])
     .assert_code(0);
-    zipnet(&["descriptor", "create", &statement, "--to", &descriptor]).assert_code(0);
+    zipnet(&["descriptor", "create", &statement, "--round-period", "300ms", "--to", &descriptor])
+        .assert_code(0);
     descriptor
 }
 

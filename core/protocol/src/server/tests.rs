@@ -452,7 +452,7 @@ fn a_turnout_is_told_to_operators_and_changes_nothing() {
     // A short round deadline also shortens the wait that counts as late.
     let mut play = Play::at(Step::Live);
     play.server.config.round_deadline = Duration::from_secs(2);
-    play.wait(Duration::from_secs(1));
+    play.wait(play.server.longer_fold().saturating_add(Duration::from_secs(1)));
     play.depart(2);
     assert!(play.server.abandoned().is_some());
 

@@ -92,6 +92,7 @@ fn an_aggregator_that_was_away_gets_the_newest_disclaimers() {
     let peer = play.cast.aggregator.peer();
     play.feed(machine::Input::Unlinked { peer });
     for _ in 0..DISCLAIMERS_KEPT + 3 {
+        play.now = play.now.after(PERIOD);
         let effects = play.open_next();
         assert!(asks_to_disclaim(&effects) && disclaimers(&effects).is_empty());
         play.settle();

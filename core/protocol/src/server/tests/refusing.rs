@@ -40,6 +40,7 @@ fn a_refused_client_that_comes_back_is_refused_again() {
     assert!(play.server.is_registered());
     assert_eq!(refused(&play), []);
     for _ in 0..committee::BARRED_ROUNDS {
+        play.now = play.now.after(PERIOD);
         play.open_next();
         play.settle();
     }

@@ -7,11 +7,9 @@ use zipnet_core::types::id::PeerId;
 use zipnet_node::config::{is_hidden, list_lines, parse_peer_line};
 
 use super::folder::Deployment;
+use super::node_folder::MEMBER_NAMES;
 use super::writes::{Files, Mode};
 use crate::error::CliError;
-
-/// Each line is `ID # NAME`.
-pub(super) const FILE: &str = "member-names";
 
 /// The name of the request in every member's folder, which says nothing about its member.
 const UNNAMED: &str = "member";
@@ -19,7 +17,7 @@ const UNNAMED: &str = "member";
 /// Names members after the files of their requests, and reports those names. A renamed file corrects a name.
 pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) -> Result<(), CliError> {
     let Deployment { files, next, report, .. } = deployment;
-    let text = files.text(Path::new(FILE))?.unwrap_or_default();
+    let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
     let (mut names, mut changed) = (all(files)?, BTreeMap::new());
     for (peer, path) in requests {
         let (name, client) = (name_of(path), format!("client {}", peer.short()));
@@ -42,18 +40,18 @@ pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) 
             .map(str::trim_end)
             .filter(|line| !line.is_empty() && entries(line).all(|(peer, _)| !changed.contains_key(&peer)));
         let lines = kept.map(|line| format!("{line}\n")).chain(changed.values().cloned());
-        files.write(FILE, String::from_iter(lines), Mode::Secret);
+        files.write(MEMBER_NAMES, String::from_iter(lines), Mode::Secret);
     }
     Ok(())
 }
 
 pub(crate) fn all(files: &Files) -> Result<BTreeMap<PeerId, String>, CliError> {
-    let text = files.text(Path::new(FILE))?.unwrap_or_default();
+    let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
     Ok(entries(&text).map(|(peer, name)| (peer, name.to_owned())).collect())
 }
 
 pub(crate) fn find(files: &Files, name: &str) -> Result<BTreeSet<PeerId>, CliError> {
-    let text = files.text(Path::new(FILE))?.unwrap_or_default();
+    let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
     Ok(entries(&text).filter(|(_, known)| *known == bare(name)).map(|(peer, _)| peer).collect())
 }
 
@@ -61,7 +59,7 @@ fn name_of(path: &Path) -> String {
     bare(&path.file_stem().unwrap_or_default().to_string_lossy()).replace(is_hidden, " ").trim().to_owned()
 }
 
-pub(super) fn bare(name: &str) -> &str {
+fn bare(name: &str) -> &str {
     name.strip_suffix(".request").unwrap_or(name)
 }
 

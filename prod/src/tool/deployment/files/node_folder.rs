@@ -20,6 +20,8 @@ pub(crate) use crate::tool::deployment::rules::local::NodeFolder;
 
 /// The description from which the files in the folder were last derived.
 pub(crate) const APPLIED: &str = ".applied.toml";
+/// Each line is `ID # NAME`.
+pub(super) const MEMBER_NAMES: &str = "member-names";
 pub(crate) const SETTINGS: &str = "node.env";
 /// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
 pub(crate) const REMOVED: &str = "REMOVED";

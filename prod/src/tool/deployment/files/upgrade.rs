@@ -7,7 +7,7 @@ use std::path::Path;
 
 use zipnet_facts::formats::DEPLOYMENT_FOLDER;
 
-use super::member_names;
+use super::node_folder::MEMBER_NAMES;
 use super::writes::{Files, Mode};
 use crate::error::CliError;
 use crate::tool::folder_version;
@@ -17,9 +17,9 @@ pub(crate) fn upgrade(files: &mut Files) -> Result<(), CliError> {
     if !folder_version::is_outdated(DEPLOYMENT_FOLDER, files.root())? {
         return Ok(());
     }
-    if let Some(names) = files.text(Path::new(member_names::FILE))?.filter(|it| it.contains(".request")) {
-        let lines = names.lines().map(|line| format!("{}\n", member_names::bare(line.trim_end())));
-        files.write(member_names::FILE, String::from_iter(lines), Mode::Secret);
+    if let Some(names) = files.text(Path::new(MEMBER_NAMES))?.filter(|it| it.contains(".request")) {
+        let lines = names.lines().map(|line| format!("{}\n", line.trim_end().trim_end_matches(".request")));
+        files.write(MEMBER_NAMES, String::from_iter(lines), Mode::Secret);
     }
     Ok(())
 }
