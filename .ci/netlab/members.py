@@ -56,7 +56,8 @@ def defaults(name: str, clients: int) -> str:
     error = statistics.stdev(taken) / len(taken) ** 0.5
     return (
         f"{name}: {megabytes:.1f} MB a day; {len(taken)} of {MESSAGES} messages landed, after "
-        f"{statistics.mean(taken):.1f} s on average, with a standard error of {error:.1f} s, and {max(taken):.0f} s at most"
+        f"{statistics.mean(taken):.1f} s on average, with a standard error of {error:.1f} s, "
+        f"and {max(taken):.0f} s at most"
     )
 
 
