@@ -68,9 +68,22 @@ pub(super) fn exact(number: u32, message: &[u8]) -> Value {
 
 fn text_or_hex(number: u32, text: &[u8], payload: &[u8]) -> Value {
     match std::str::from_utf8(text) {
-        Ok(text) if is_plain(text) => json!({ "slot": number, "text": text }),
-        Ok(_) | Err(_) => json!({ "slot": number, "hex": hex::encode(payload) }),
+        Ok(text) => json!({ "slot": number, "text": text }),
+        Err(_) => json!({ "slot": number, "hex": hex::encode(payload) }),
     }
+}
+
+/// A line of JSON whose hidden characters are escaped, because it may be printed to a terminal.
+pub(crate) fn json_line(value: &Value) -> String {
+    let mut line = String::new();
+    for (c, class) in classified(&value.to_string()) {
+        if class == Class::Hidden {
+            line.extend(c.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")));
+        } else {
+            line.push(c);
+        }
+    }
+    line + "\n"
 }
 
 /// Writes one file per message of a round, named `<log>-<round>-<slot>.<extension>`.
@@ -95,6 +108,14 @@ fn is_plain(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_text_stays_text_in_json_and_cannot_control_a_terminal() {
+        let text = "two\nlines\t\u{1b}[2J\u{9b}\u{202e}\u{e0041} caf\u{e9}";
+        let line = json_line(&exact(0, text.as_bytes()));
+        assert_eq!(serde_json::from_str::<Value>(&line).unwrap()["text"], text);
+        assert!(is_plain(line.trim_end()) && line.contains("caf\u{e9}"), "{line:?}");
+    }
 
     #[test]
     fn ordinary_text_is_shown_as_it_is() {

@@ -10,7 +10,7 @@ use zipnet_world::migration;
 
 use crate::error::Outcome;
 use crate::terminal;
-use crate::tool::records::message::{shown, slot};
+use crate::tool::records::message::{json_line, shown, slot};
 
 /// Prints the records. The server need not run.
 ///
@@ -20,7 +20,7 @@ pub(super) fn rounds(folder: &Path, is_json: bool) -> Outcome {
     let records = migration::records(folder)?;
     terminal::to_stderr("note: these records have state format 1. They are printed as stored, unverified");
     if is_json {
-        terminal::raw_to_stdout(&format!("{}\n", records.iter().map(data).collect::<Value>()));
+        terminal::raw_to_stdout(&json_line(&records.iter().map(data).collect()));
     } else {
         terminal::raw_to_stdout(&records.iter().map(text).collect::<String>());
     }

@@ -41,7 +41,7 @@ impl Style {
                 if let Some(received) = received {
                     record["received"] = received.into();
                 }
-                record.to_string() + "\n"
+                message::json_line(&record)
             }
         }
     }
