@@ -3,8 +3,10 @@
 //! - `survey`: what its files hold
 //! - `listing`: what another aggregator has beyond that
 //! - `authentic`: which of those records are added
+//! - `expired`: which are never added again
 
 mod authentic;
+mod expired;
 mod listing;
 mod survey;
 
@@ -24,6 +26,7 @@ use zipnet_link::connection::download::{Chunk, Range};
 use zipnet_link::control::{Archive, FillPlan, SweepReport, WantedFile};
 use zipnet_link::host::lock;
 
+use self::expired::Expired;
 use self::listing::Listing;
 use self::survey::Survey;
 use crate::layout::{INDEX, history_name, is_public, parse_history_at};
@@ -54,8 +57,7 @@ struct State {
     /// `None` before the first write, and after one has failed: the files may then differ from what it remembers.
     writer: Option<Writer>,
     survey: Survey,
-    /// The files that this process has deleted because they had expired.
-    expired: BTreeSet<(LogId, u64)>,
+    expired: Expired,
     /// Those that no sweep has reported yet.
     warnings: BTreeSet<String>,
 }
@@ -86,6 +88,7 @@ impl NodeArchive {
 
     fn open_writer(&self, state: &mut State) -> io::Result<Writer> {
         let store = (self.open)()?;
+        state.expired.load(&*store)?;
         if store.read(INDEX)?.is_some_and(|index| Index::parse(&index).is_err()) {
             store.remove(INDEX)?;
             state.warnings.insert("rebuilding its damaged index".to_owned());
@@ -112,8 +115,8 @@ impl NodeArchive {
     fn delete_excess(&self, writer: &mut Writer, state: &mut State) -> io::Result<()> {
         let before = BTreeSet::from_iter(writer.catalog().files());
         let swept = writer.sweep(self.retention, |warning| _ = state.warnings.insert(warning));
-        state.expired.extend(before.difference(&writer.catalog().files().collect()));
-        swept?;
+        let gone = Vec::from_iter(before.difference(&writer.catalog().files().collect()).copied());
+        swept.and(state.expired.add(&gone, &*writer.catalog().store))?;
 
         let bytes_max = writer.catalog().bytes()?.saturating_sub(self.shortfall()).min(BYTES_MAX);
         if writer.shrink_to(bytes_max)? {
@@ -195,7 +198,7 @@ impl Archive for NodeArchive {
             state.survey.update(writer)?;
             let mut plan = listing.beyond(writer.catalog(), &state.survey, live)?;
 
-            plan.files.retain(|file| file.age < age_max && !state.expired.contains(&(file.log, file.number)));
+            plan.files.retain(|file| file.age < age_max && !state.expired.contains(file.log, file.number));
             if !self.has_room_to_fill(writer.catalog())? {
                 // A history at its limit still closes its holes, at the cost of its oldest files.
                 plan.files.retain(|file| {
