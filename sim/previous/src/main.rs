@@ -25,6 +25,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use zipnet_core::types::id::Role;
+use zipnet_link::connection::transport::ALPN;
 use zipnet_scenarios_format::Scenario;
 use zipnet_sim_simulated::previous::{Launch, Process, Program, Release, Waiver};
 
@@ -57,6 +58,10 @@ impl Release for Previous {
 
     fn lacks(&self, scenario: &Scenario, role: Role) -> Option<&'static str> {
         known::lacks(scenario, role)
+    }
+
+    fn can_link(&self) -> bool {
+        old_link::connection::transport::LinkVersion::ALL.iter().any(|version| version.alpn() == ALPN)
     }
 
     fn unknown_variables(&self) -> &'static [&'static str] {

@@ -32,6 +32,9 @@ pub trait Release: fmt::Debug + Sync {
     /// Its full commit id.
     fn commit(&self) -> &'static str;
 
+    /// Whether its nodes can link with this release's.
+    fn can_link(&self) -> bool;
+
     /// Why this role cannot run the release in the scenario, as a phrase that follows "any server that".
     fn lacks(&self, scenario: &Scenario, role: Role) -> Option<&'static str>;
 

@@ -122,13 +122,14 @@ impl Machines {
     }
 
     /// Whether a client also reads, like `zipnet join`. Where the aggregators keep a history, every other client does, and
-    /// the rest run like `zipnet-client`.
+    /// the rest run like `zipnet-client`. A member stays on this release, so there is none beside one that cannot link with it.
     pub(super) fn is_member(&self, node: NodeId) -> bool {
         let client = self.cast.get(node);
         let days =
             || self.cast.deployment(node).env_of(Role::Aggregator).get(HISTORY_DAYS).map(str::to_owned);
         client.role == Role::Client
             && client.number % 2 == 1
+            && self.release.is_none_or(|release| release.can_link())
             && !self.cast.reads(node)
             && days().is_some_and(|days| !days.is_empty())
     }

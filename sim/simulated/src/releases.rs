@@ -20,6 +20,7 @@ impl Machines {
         release: &'static dyn Release,
         releases: Releases,
     ) {
+        self.release = Some(release);
         self.cast.omit_round_period();
         let acts = scenario.steps.iter().flat_map(|step| &step.acts);
         let liars = acts.filter_map(|act| match &act.verb {
@@ -41,7 +42,6 @@ impl Machines {
         });
         let installed = Installed::new(releases, kept.collect(), self.simulation.random("releases"));
         self.collector.add_release(installed, release.waivers());
-        self.release = Some(release);
     }
 
     /// The previous release, if the process that is about to start runs it.
