@@ -122,7 +122,9 @@ class Test:
                 raise Failure("\n".join(f"{reader} {problem}" for problem in problems))
             broadcasts.write_text("\n".join(reading.lines) + "\n")
             logs = (folder / node for node in SERVERS + AGGREGATORS)
-            audit = run(self.zipnet, "audit", *logs, f"--broadcasts={broadcasts}", f"--min-participants={FLOOR}")
+            # No server is in every roster.
+            command = ["env", "DANGER_ZIPNET_TEST=true", self.zipnet, "audit", *logs]
+            audit = run(*command, f"--broadcasts={broadcasts}", f"--min-participants={FLOOR}")
             self.say(f"{reader} read each landed message once; the audit {audit.splitlines()[-1]}")
         for archive in ARCHIVES:
             descriptor = f"--descriptor={folder}/deployment/descriptor.json"

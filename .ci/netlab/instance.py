@@ -56,6 +56,9 @@ class Instance:
             capture_output=True,
         )
 
+        shown = subprocess.check_output(["zipnet", "descriptor", "show", self.descriptor, "--format", "json"])
+        self.fingerprint = json.loads(shown)["fingerprint"]
+
         self.fold_deadline = fold_deadline
         self.nodes = [self.start_node(node) for node in NODES]
         start(self.folder / "reader.log", f"exec zipnet tail --descriptor {self.descriptor} --format json")
@@ -86,7 +89,8 @@ class Member:
         self.start(**variables)
 
     def start(self, **variables: str) -> None:
-        command = f"exec {self.site.prefix} zipnet join {self.instance.descriptor} --state-dir {self.folder}"
+        trusted = f"{self.instance.descriptor} --fingerprint {self.instance.fingerprint}"
+        command = f"exec {self.site.prefix} zipnet join {trusted} --state-dir {self.folder}"
         self.process = start(self.log, command, **variables)
         until("join serves its page", (self.folder / "page-address").exists)
 

@@ -710,6 +710,7 @@ fn every_line_of_standard_input_has_a_fate() {
         ("ZIPNET_INSTANCE", NAME),
         ("ZIPNET_STATE_DIR", &folder.display().to_string()),
         ("ZIPNET_LISTEN", "127.0.0.1:0"),
+        ("DANGER_ZIPNET_TEST", "true"),
     ]);
     let mut client = command("client", &environment)
         .arg("--stdin")

@@ -280,6 +280,7 @@ fn lines_to_publish_are_not_repeated_by_the_client() {
         ("ZIPNET_STATE_DIR", state.to_str().unwrap()),
         ("ZIPNET_LISTEN", "127.0.0.1:0"),
         ("RUST_LOG", "trace"),
+        ("DANGER_ZIPNET_TEST", "true"),
     ]);
     for format in ["human", "json"] {
         environment.insert("ZIPNET_FORMAT".into(), format.into());

@@ -1,7 +1,6 @@
 //! Files that earlier releases wrote open in this build, with all their content. See `fixtures/README.md`.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -45,7 +44,7 @@ fn entries(folder: impl AsRef<Path>) -> Vec<PathBuf> {
 
 /// Runs a binary, expects exit code 0, and returns its standard output.
 fn output(name: &str, arguments: &[&str]) -> String {
-    let ended = run(name, arguments, &BTreeMap::new());
+    let ended = run(name, arguments, &crate::support::for_tests());
     assert_eq!(ended.code, 0, "{arguments:?}: {}{}", ended.stdout, ended.stderr);
     ended.stdout
 }

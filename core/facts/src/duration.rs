@@ -78,7 +78,7 @@ pub fn parse(text: &str) -> Result<Duration, Invalid> {
     }
 }
 
-/// Like [`parse`], but accepts whole nanoseconds, and returns an ambiguity for the caller to warn of.
+/// Like [`parse`], but accepts whole nanoseconds, and returns an ambiguity for the caller to explain.
 pub fn parse_lenient(text: &str) -> Result<(Duration, Option<Ambiguity>), Invalid> {
     let text = pasted::plain(text);
     let mut rest = text.trim();

@@ -162,6 +162,10 @@ impl Variable {
 }
 
 /// Defines the table of variables, and a constant for each name. The brackets hold the fields of its [`Policy`].
+/// Lifts the rules that protect authors and readers, if it is `true`. It is no setting, so no configuration file can
+/// have it.
+pub const TEST_SWITCH: &str = "DANGER_ZIPNET_TEST";
+
 macro_rules! variables {
     ($(
         $constant:ident = $name:literal, $roles:expr, $holds:expr, $unset:expr, $help:literal,

@@ -35,6 +35,7 @@ mod reader;
 mod relays;
 #[cfg(test)]
 mod tests;
+mod trust;
 pub mod tuning;
 mod value;
 
@@ -49,7 +50,9 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
-use zipnet_facts::variable::{ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, RUST_LOG, STATE_DIR, TCP};
+use zipnet_facts::variable::{
+    ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, MESSAGE, RUST_LOG, STATE_DIR, TCP,
+};
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
@@ -152,6 +155,8 @@ pub struct Config {
     pub wanted: Wanted,
     /// `ZIPNET_KEY_LIFETIME`, and internal values that operators cannot set. The caller may override them.
     pub tuning: Tuning,
+    /// Whether [the switch](zipnet_facts::variable::TEST_SWITCH) has lifted the rules that protect authors and readers.
+    pub is_test: bool,
     /// The role's own settings.
     pub part: Part,
 }
@@ -271,7 +276,8 @@ impl Config {
 
     /// Reads and checks everything at once, so that an operator sees every mistake and not only the first.
     ///
-    /// An empty value counts as unset. Variables that do not begin with `ZIPNET_` are ignored, except `RUST_LOG`.
+    /// An empty value counts as unset. Variables that do not begin with `ZIPNET_` are ignored, except `RUST_LOG`
+    /// and the switch for tests.
     /// `build` supplies the round parameters that neither a variable nor a descriptor sets.
     ///
     /// # Errors
@@ -323,40 +329,42 @@ impl Config {
         if descriptor.as_ref().is_some_and(|descriptor| descriptor.client_settings.get(CADENCE).is_some()) {
             warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
         }
-        match (instance, part, listen, params) {
-            (Some(instance), Some(part), Some(listen), Some(params)) if errors.is_empty() => Ok((
-                Self {
-                    build: Build { params, ..build },
-                    instance,
-                    descriptor,
-                    universe_name,
-                    universe,
-                    secret,
-                    derivations,
-                    bootstrap,
-                    listen,
-                    advertise,
-                    uses_tcp,
-                    proxy,
-                    state_dir,
-                    audit_log,
-                    announce_interval,
-                    strangers_max,
-                    allowed_clients,
-                    allowed_clients_file,
-                    pending_clients: pending_clients.unwrap_or_default(),
-                    metrics,
-                    log_filter,
-                    format,
-                    attestation,
-                    wanted,
-                    tuning,
-                    part,
-                },
-                warnings,
-            )),
-            _ => Err(errors),
-        }
+        let config = match (instance, part, listen, params) {
+            (Some(instance), Some(part), Some(listen), Some(params)) if errors.is_empty() => Self {
+                build: Build { params, ..build },
+                instance,
+                descriptor,
+                universe_name,
+                universe,
+                secret,
+                derivations,
+                bootstrap,
+                listen,
+                advertise,
+                uses_tcp,
+                proxy,
+                state_dir,
+                audit_log,
+                announce_interval,
+                strangers_max,
+                allowed_clients,
+                allowed_clients_file,
+                pending_clients: pending_clients.unwrap_or_default(),
+                metrics,
+                log_filter,
+                format,
+                attestation,
+                wanted,
+                tuning,
+                is_test: trust::is_test(env),
+                part,
+            },
+            _ => return Err(errors),
+        };
+
+        let errors = config.unsafe_settings();
+        warnings.extend((role == Role::Client && !config.may_write()).then_some(Warning::NoDescriptor));
+        if errors.is_empty() { Ok((config, warnings)) } else { Err(errors) }
     }
 
     /// Like [`Self::from_env`] for a reader, which uses a client's variables except those that only concern publishing.
@@ -367,13 +375,11 @@ impl Config {
         env: &BTreeMap<String, String>,
         build: Build,
     ) -> Result<(Self, Vec<Warning>), Vec<ConfigError>> {
-        let (config, mut warnings) = Self::from_env(Role::Client, env, build)?;
-        warnings.retain(|warning| !matches!(warning, Warning::Cadence { .. }));
-        for warning in &mut warnings {
-            if *warning == Warning::NoPins {
-                *warning = Warning::NoPinsToRead;
-            }
-        }
+        let without_message = env.iter().filter(|(name, _)| *name != MESSAGE);
+        let read = without_message.map(|(name, value)| (name.clone(), value.clone())).collect();
+        let (config, mut warnings) = Self::from_env(Role::Client, &read, build)?;
+        config.check_reader().map_err(|error| vec![error])?;
+        warnings.retain(|warning| !warning.concerns_writing());
         let set = |name: &&str| env.get(*name).is_some_and(|value| !value.is_empty());
         let publishing =
             zipnet_facts::VARIABLES.iter().filter(|variable| variable.policy().is_for_publishing);

@@ -58,7 +58,7 @@ pub use self::history::{HistoryStatus, RoundRange};
 pub use self::node_view::NodeView;
 pub use self::nodes::{NodeStatus, Nodes};
 use self::notes::notes;
-pub(crate) use self::notes::{no_participant_floor, start_ahead_of_log};
+pub(crate) use self::notes::start_ahead_of_log;
 pub use self::reader::ReaderView;
 pub use self::relay::RelayView;
 pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};

@@ -130,6 +130,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         metrics: None,
         log_filter: String::new(),
         format: Format::default(),
+        is_test: false,
         part: Part::Aggregator(AggregatorPart {
             history: None,
             fold_deadline: Some(Duration::from_secs(60)),

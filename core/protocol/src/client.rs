@@ -949,6 +949,8 @@ pub enum PublishError {
     },
     /// It ends in a zero byte, which readers could not tell from the padding of its slot.
     EndsInZero,
+    /// The client has no descriptor, so any party can have supplied its servers. Its driver decides this.
+    NoDescriptor,
     /// The send queue is full.
     QueueFull {
         /// The queue's capacity, [`Config::queue_max`].
@@ -964,6 +966,7 @@ impl PublishError {
     pub const fn reason(&self) -> Refused {
         match self {
             Self::TooLong { .. } | Self::EndsInZero => Refused::WrongLength,
+            Self::NoDescriptor => Refused::PinMissing,
             Self::QueueFull { .. } => Refused::TooMany,
             Self::Stopping => Refused::Stopping,
         }
@@ -976,6 +979,10 @@ impl fmt::Display for PublishError {
             Self::TooLong { bytes, payload_bytes } => {
                 write!(f, "accept message: {bytes} bytes exceed the limit of {payload_bytes}")
             }
+            Self::NoDescriptor => f.write_str(
+                "this client has no descriptor, so it cannot hide an author: get one from the operators, and restart \
+                 the client with ZIPNET_DESCRIPTOR",
+            ),
             Self::EndsInZero => f.write_str(
                 "accept message: it ends in a zero byte, which the slot layout would lose; append a byte that is not zero",
             ),

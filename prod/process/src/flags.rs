@@ -185,9 +185,9 @@ pub fn duration_option(name: &'static str) -> Arg {
     option(name, "TIME").value_parser(duration)
 }
 
-/// Like [`duration_option`], without its upper limit. An ambiguous spelling only gets a warning, because scripts may use it.
-pub fn lenient_duration_option(name: &'static str) -> Arg {
-    option(name, "TIME").value_parser(move |text: &str| lenient_duration(name, text))
+/// Like [`duration_option`], without its upper limit.
+pub fn long_duration_option(name: &'static str) -> Arg {
+    option(name, "TIME").value_parser(long_duration)
 }
 
 /// Whether `--format json` was given.
@@ -343,23 +343,16 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
 }
 
-fn lenient_duration(flag: &str, text: &str) -> Result<Duration, &'static str> {
-    let (time, ambiguity) = parse_lenient(text).map_err(|invalid| match invalid {
-        Invalid::NoNumber | Invalid::NoUnit | Invalid::WrongUnit => {
-            "expected a duration like 60s, 2m, 12h or 7d"
+fn long_duration(text: &str) -> Result<Duration, String> {
+    match parse_lenient(text) {
+        Ok((time, None)) => Ok(time),
+        Ok((_, Some(ambiguity))) => Err(format!("it is ambiguous: {}", ambiguity.advice())),
+        Err(Invalid::NoNumber | Invalid::NoUnit | Invalid::WrongUnit) => {
+            Err("expected a duration like 60s, 2m, 12h or 7d".to_owned())
         }
-        Invalid::TooPrecise => "the duration has too many decimal places",
-        Invalid::TooLong => "the duration is too long",
-    })?;
-    if let Some(ambiguity) = ambiguity {
-        let meaning = pasted::digits(text).replace('M', " months ");
-        terminal::to_stderr(&format!(
-            "warning: --{flag} is read as {}:\n{}",
-            meaning.trim_end(),
-            ambiguity.advice()
-        ));
+        Err(Invalid::TooPrecise) => Err("the duration has too many decimal places".to_owned()),
+        Err(Invalid::TooLong) => Err("the duration is too long".to_owned()),
     }
-    Ok(time)
 }
 
 /// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.

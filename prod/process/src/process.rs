@@ -14,7 +14,7 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_link::host::is_disk_full;
-use zipnet_node::config::{Config, Part};
+use zipnet_node::config::{Config, ConfigError, Part};
 use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::node::{self, Controls, Exit, Handle};
@@ -147,6 +147,9 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         }
     };
     let stdin = role == Role::Client && matches.get_flag("stdin");
+    if stdin && !config.is_test {
+        return Next::Exit(refuse(&[ConfigError::OnlyForTests { what: "--stdin" }.to_string()]));
+    }
     let stdin = stdin.then(|| Stdin { within: matches.get_one("within").copied() });
     Next::Exit(match matches.subcommand() {
         Some(("keys", _)) => {

@@ -31,7 +31,7 @@ async fn chat() -> Result<(), Box<dyn std::error::Error>> {
     });
     while let Some(item) = reader.next().await {
         let broadcast = item.inspect_err(|doubt| eprintln!("doubt: {doubt}"));
-        for message in broadcast.iter().filter(|it| it.confirmed).flat_map(|it| &it.messages) {
+        for message in broadcast.iter().flat_map(|it| &it.messages) {
             println!("{:?}", String::from_utf8_lossy(message.trimmed())); // Escapes control characters.
         }
     }

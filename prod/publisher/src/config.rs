@@ -11,8 +11,8 @@ use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
-    CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, NUM_SLOTS, ROW_BYTES, SEND_DELAY, SEND_DELAY_MOST,
-    SLOT_BYTES, TAG_LEN,
+    CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SEND_DELAY,
+    SEND_DELAY_MOST, SLOT_BYTES, TAG_LEN, TEST_SWITCH,
 };
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
@@ -79,7 +79,8 @@ impl Config {
     pub const HISTORY: &str = "zipnet:history";
 
     /// A configuration for the instance with this name, such as `acme.mixer.mainnet`. The defaults are a fresh
-    /// identity, no bootstrap peers, no pinned servers, a port chosen by the system, and no state folder.
+    /// identity, no bootstrap peers, no pinned servers, a port chosen by the system, and no state folder. Its
+    /// publisher sends only cover traffic, because writing needs [a descriptor](Self::from_descriptor).
     ///
     /// # Errors
     /// If the name is not a valid instance name.
@@ -118,12 +119,16 @@ impl Config {
         Ok(Self { file_warnings, ..config })
     }
 
-    /// Reads the settings from this map alone. An empty value counts as unset, and `…_FILE` variables are read.
+    /// Reads the settings from this map. An empty value counts as unset, and `…_FILE` variables are read. Of the
+    /// environment, only `DANGER_ZIPNET_TEST` counts.
     ///
     /// # Errors
     /// With every invalid or missing setting.
     pub fn from_variables(variables: &BTreeMap<String, String>) -> Result<Self, Mistakes> {
         let mut variables = variables.clone();
+        // A publisher's messages come from `send`, which returns a receipt.
+        variables.remove(MESSAGE);
+        variables.extend(std::env::var(TEST_SWITCH).map(|value| (TEST_SWITCH.to_owned(), value)));
         read_named_files(Role::Client, &mut variables).map_err(Mistakes)?;
         let (node, warnings) =
             NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
@@ -223,7 +228,6 @@ impl Config {
         if let Part::Client(part) = &mut self.node.part {
             part.pins.insert(server);
         }
-        self.warnings.retain(|warning| *warning != NodeWarning::NoPins);
         self
     }
 
@@ -243,7 +247,7 @@ impl Config {
     /// them. A reader ignores it.
     #[must_use]
     pub fn min_participants(mut self, count: NonZeroU32) -> Self {
-        let least = self.node.descriptor.as_ref().map_or(1, |descriptor| descriptor.min_participants);
+        let least = self.node.least_participants();
         if let Part::Client(part) = &mut self.node.part {
             part.min_participants = least.max(count.get());
         }
@@ -378,7 +382,7 @@ impl Config {
 
     /// An archive from which a reader fetches the records that the nodes no longer keep: an `http://` or `https://` URL, or a
     /// folder. Call it for each. They are tried in order, before those of the descriptor, and need not be trusted.
-    /// [`Config::HISTORY`] stands for the history that the aggregator keeps.
+    /// The aggregator's history comes last, unless [`Config::HISTORY`] gives it another place.
     #[must_use]
     pub fn archive(mut self, url_or_folder: impl Into<String>) -> Self {
         self.archives.push(Location(url_or_folder.into()));
@@ -412,6 +416,17 @@ impl Config {
         let history = Location(Self::HISTORY.to_owned());
         if !self.archives.contains(&history) {
             self.archives.insert(0, history);
+        }
+        self
+    }
+
+    /// Puts it after all others instead, unless it is among them.
+    pub(crate) fn with_history_last(mut self) -> Self {
+        let described = self.node.descriptor.iter().flat_map(|descriptor| descriptor.archives.clone());
+        for location in described.chain([Self::HISTORY.to_owned()]).map(Location) {
+            if !self.archives.contains(&location) {
+                self.archives.push(location);
+            }
         }
         self
     }
@@ -482,7 +497,7 @@ impl Config {
         self
     }
 
-    /// The unsafe or questionable settings for a publisher, such as missing pins.
+    /// The unsafe or questionable settings for a publisher, such as a missing descriptor.
     #[must_use]
     pub fn warnings(&self) -> Vec<Warning> {
         let of_file = self.file_warnings.iter().map(|text| Warning::new("config", text));
@@ -496,26 +511,23 @@ impl Config {
     }
 
     /// Reports the warnings, and returns the node configuration of a publisher.
-    pub(crate) fn publisher(mut self) -> Result<NodeConfig, Mistakes> {
+    pub(crate) fn publisher(self) -> Result<NodeConfig, Mistakes> {
         if let Part::Client(part) = &self.node.part {
             self.compare_with_descriptor(CADENCE, part.cadence)?;
         }
         self.warnings().iter().for_each(|warning| self.warn.tell(warning));
-        if let Part::Client(part) = &mut self.node.part {
-            // `ZIPNET_MESSAGE` is ignored: a publisher's messages come from `send`, which returns a receipt.
-            part.message = None;
-        }
         Ok(self.node)
+    }
+
+    /// Refuses a reader that could not tell genuine records from forged ones.
+    pub(crate) fn check_trust(&self) -> Result<(), Mistakes> {
+        self.node.check_reader().map_err(|mistake| Mistakes(vec![mistake]))
     }
 
     /// Like [`Self::publisher`], for a reader.
     pub(crate) fn reader(self) -> NodeConfig {
         self.file_warnings.iter().for_each(|text| self.warn.tell(&Warning::new("config", text)));
-        for warning in &self.warnings {
-            if matches!(warning, NodeWarning::Cadence { .. }) {
-                continue;
-            }
-            let warning = if *warning == NodeWarning::NoPins { &NodeWarning::NoPinsToRead } else { warning };
+        for warning in self.warnings.iter().filter(|warning| !warning.concerns_writing()) {
             self.warn.tell(&Warning::new("config", warning));
         }
         self.node.into_reader(self.from)
@@ -539,19 +551,22 @@ mod tests {
     }
 
     #[test]
-    fn missing_pins_are_a_warning_until_a_server_is_pinned() {
+    fn a_missing_descriptor_is_a_warning_and_a_reader_needs_pins_then() {
         let config = Config::new("acme.mainnet").unwrap();
         let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
-        assert!(warning.to_string().starts_with("ZIPNET_SERVERS is not set"), "{warning}");
-        assert_eq!(config.server(PeerId([1; 32])).warnings(), []);
+        assert!(warning.to_string().starts_with("ZIPNET_DESCRIPTOR is not set"), "{warning}");
+        assert!(config.check_trust().is_err() && config.server(PeerId([1; 32])).check_trust().is_ok());
     }
 
     #[test]
     fn a_cadence_above_one_is_a_warning() {
-        let variables = [("ZIPNET_INSTANCE", "acme.mainnet"), ("ZIPNET_CADENCE", "3")];
-        let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let read = Config::from_variables(&variables).unwrap().server(PeerId([1; 32]));
-        let set = Config::new("acme.mainnet").unwrap().server(PeerId([1; 32]));
+        let with = |cadence| {
+            let variables =
+                [("ZIPNET_INSTANCE", "acme.mainnet"), ("ZIPNET_CADENCE", cadence), (TEST_SWITCH, "true")];
+            Config::from_variables(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+                .unwrap()
+        };
+        let (read, set) = (with("3"), with(""));
         for config in [read, set.cadence(NonZeroU32::new(3).unwrap())] {
             let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
             assert!(warning.to_string().starts_with("ZIPNET_CADENCE=3: "), "{warning}");
@@ -616,7 +631,12 @@ mod tests {
         assert!(set.clone().send_delay(1_001).is_err());
         let set = set.send_delay(1_000).unwrap().proxy("socks5://me:password@127.0.0.1:9050").unwrap();
         assert!(!format!("{set:?}").contains("password"));
-        assert_eq!(format!("{set:?}"), format!("{read:?}"));
+        let sorted = |config: &Config| {
+            let mut config = config.clone();
+            config.warnings.sort_by_key(ToString::to_string);
+            format!("{config:?}")
+        };
+        assert_eq!(sorted(&set), sorted(&read));
         let reader = set.from(Round(7)).reader();
         let Part::Reader(part) = reader.part else { panic!("a reader has its part") };
         assert_eq!((part.from, part.min_servers, part.pins.len()), (Some(Round(7)), Some(2), 1));

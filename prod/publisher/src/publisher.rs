@@ -58,12 +58,12 @@ impl Publisher {
     }
 
     /// Like [`Self::connect`], with a reader that shares the publisher's node and its links. That reader adds almost no
-    /// traffic, and fills gaps from the [aggregator's history](Config::HISTORY) before any other archive. Its stream ends
-    /// with the publisher, whose [status](Self::status) is that of both.
+    /// traffic, and tries the aggregator's history before any other archive. Its stream ends with the publisher, whose [status](Self::status) is that of both.
     ///
     /// # Errors
     /// As [`Self::connect`].
     pub async fn connect_with_reader(config: Config) -> Result<(Self, Reader), ConnectError> {
+        config.check_trust()?;
         let config = config.with_history();
         let reader = Unstarted::new(&config);
         let publisher = Self::start(config, Some(reader.feed.clone())).await?;
@@ -199,6 +199,7 @@ impl Publisher {
                 Err(SendError::TooLong { bytes, payload_bytes })
             }
             Some(Err(PublishError::EndsInZero)) => Err(SendError::EndsInZero),
+            Some(Err(PublishError::NoDescriptor)) => Err(SendError::NoDescriptor),
             Some(Err(PublishError::QueueFull { queue_max })) => Err(SendError::QueueFull { queue_max }),
             Some(Err(PublishError::Stopping)) | None => Err(SendError::Closed),
         }
@@ -365,6 +366,11 @@ pub enum SendError {
         "send a message: it ends in a zero byte, which the slot layout would lose; append a byte that is not zero"
     )]
     EndsInZero,
+    /// The publisher has no descriptor, so any party can have supplied its servers.
+    #[error(
+        "send a message: a publisher cannot hide an author without the operators' descriptor; configure it with one"
+    )]
+    NoDescriptor,
     /// The queue is full. One message leaves it in each round of the cadence, or fewer with a send delay.
     #[error("send a message: the queue is full ({queue_max} messages)")]
     QueueFull {

@@ -19,8 +19,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{self, Contents};
 use zipnet_core::wire::message::Record;
-use zipnet_facts::variable::{DESCRIPTOR, SERVERS};
-use zipnet_link::config::{Config as NodeConfig, ConfigError};
+use zipnet_link::config::Config as NodeConfig;
 use zipnet_link::control::Handle;
 use zipnet_link::drivers::reader::Consumer as _;
 use zipnet_reader::{CatchUp, Delivered, Feed, Gap, Item, MemberStart, Position, Settings};
@@ -31,7 +30,7 @@ use zipnet_transport::startup::StartupError;
 
 use self::thread::RealIo;
 use crate::Decoding;
-use crate::config::{Config, Mistakes};
+use crate::config::Config;
 use crate::running::{ConnectError, Ended, Running};
 use crate::warning::{Status, Warn, Warning};
 
@@ -40,11 +39,12 @@ mod thread;
 /// A stream of an instance's broadcasts, which takes no part in rounds. It verifies every signature, the chain of
 /// records and the rosters. A failed check appears in the stream as a [`Doubt`], and the stream continues after it.
 ///
-/// Broadcasts arrive in round order. One that still lacks signatures after a few seconds is delivered as provisional,
-/// and again once it is confirmed. The stream ends when the node ends. Up to 4,096 unread broadcasts of the default
+/// Broadcasts arrive in round order, and are confirmed. A record that still lacks signatures after a few seconds is
+/// reported as [`Doubt::Unconfirmed`], and delivered once it has them, even if later ones have come. The stream ends when the node ends. Up to 4,096 unread broadcasts of the default
 /// size are buffered in memory; any overflow is reported as [`Doubt::Behind`].
 ///
-/// With [archives](Config::archive), gaps are filled from them, including those that slow reading causes. What they cannot
+/// Gaps are filled from the aggregator's history and the [archives](Config::archive), including those that slow reading
+/// causes. What they cannot
 /// supply and verify is reported as [`Doubt::Missing`], after a [`Warning`] with the cause. It comes before any later
 /// broadcast, so a program that must not pass a gap stops there, and keeps its saved position.
 ///
@@ -134,6 +134,8 @@ impl Reader {
     }
 
     async fn start(config: Config, open: Open) -> Result<Self, ConnectError> {
+        config.check_trust()?;
+        let config = config.with_history_last();
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
         let reader = Unstarted::new(&config);
         let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(reader.feed.clone()));
@@ -149,17 +151,10 @@ impl Reader {
     /// # Errors
     /// If the configuration has neither a descriptor nor pins, which the records are verified with.
     pub fn offline(config: Config) -> Result<Self, ConnectError> {
+        config.check_trust()?;
         let (reader, from) = (Unstarted::new(&config), config.from);
         if let Some(descriptor) = config.reader().descriptor {
             reader.feed.statements(&descriptor.operators, &[]);
-        } else if reader.settings.pins.is_empty() {
-            let expected = format!("the servers that have signed the archived records, or {DESCRIPTOR}");
-            return Err(Mistakes(vec![ConfigError::Invalid {
-                variable: SERVERS,
-                value: String::new(),
-                expected,
-            }])
-            .into());
         }
         reader.spawn(None, move |catch_up| catch_up.run_offline(from))
     }
@@ -197,7 +192,7 @@ impl Reader {
 
     /// Like [`Self::next`], with the verdict of a coded round and its place in its series. That is `None` with slots.
     pub async fn next_with_decoding(&mut self) -> Option<Result<(Broadcast, Option<Decoding>), Doubt>> {
-        Some(self.next_delivered().await?.map(Broadcast::of))
+        Some(self.next_delivered().await?.and_then(Broadcast::confirmed))
     }
 
     /// Like [`Self::next_with_decoding`], for `zipnet join`. During a catch-up, it also gives the newest broadcasts at once,
@@ -286,7 +281,7 @@ impl Stream for Reader {
     type Item = Result<Broadcast, Doubt>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_delivered(context).map_ok(|delivered| Broadcast::of(delivered).0)
+        self.poll_delivered(context).map(|item| Some(item?.and_then(Broadcast::confirmed).map(|(it, _)| it)))
     }
 }
 
@@ -303,7 +298,7 @@ pub struct Broadcast {
     pub digest: Digest,
     /// The digest of the preceding record, or zero for the first record of a log.
     pub previous: Digest,
-    /// Every server of the roster has signed it, including the pinned ones. Otherwise it is provisional, and may come again.
+    /// Every server of the roster has signed it, including the pinned ones. It is false only in [`Doubt::Unconfirmed`].
     pub confirmed: bool,
     /// How many clients took part, with a message or without.
     pub participants: u32,
@@ -337,8 +332,7 @@ impl Message {
 }
 
 impl Broadcast {
-    /// The position to save in order to [resume](Config::resume_after) after this broadcast. Save it only if the broadcast
-    /// is confirmed.
+    /// The position to save in order to [resume](Config::resume_after) after this broadcast.
     #[must_use]
     pub const fn position(&self) -> Position {
         Position::new(self.log, self.round, self.digest)
@@ -363,6 +357,14 @@ impl Broadcast {
             return exact;
         }
         self.messages.iter().map(Message::trimmed).collect()
+    }
+
+    #[expect(clippy::result_large_err, reason = "it is an item of the stream")]
+    fn confirmed(delivered: Delivered) -> Result<(Self, Option<Decoding>), Doubt> {
+        match Self::of(delivered) {
+            (broadcast, decoding) if broadcast.confirmed => Ok((broadcast, decoding)),
+            (broadcast, decoding) => Err(Doubt::Unconfirmed { broadcast: Box::new(broadcast), decoding }),
+        }
     }
 
     fn of(Delivered { record, digest, confirmed, note, params }: Delivered) -> (Self, Option<Decoding>) {
@@ -428,6 +430,15 @@ pub enum Doubt {
         reason: Refused,
         /// The peer that sent it.
         from: PeerId,
+    },
+    /// Only a majority of a round's servers has signed its record, so it may be forged. If the others sign too, it is
+    /// delivered later.
+    #[error("the record of {} in log {} lacks a server's signature, and is left out until it has that", .broadcast.round, .broadcast.log.short())]
+    Unconfirmed {
+        /// What the record claims. Do not act on it.
+        broadcast: Box<Broadcast>,
+        /// Its verdict, in a coded instance.
+        decoding: Option<Decoding>,
     },
     /// The application read too slowly, so items were dropped.
     #[error("{lost} broadcasts were dropped: the application reads them too slowly")]

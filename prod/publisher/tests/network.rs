@@ -94,8 +94,7 @@ impl Network {
 
     /// The configuration of a client that bootstraps from the first server, with a state folder of this name.
     fn config(&self, name: &str) -> Config {
-        Config::new(INSTANCE)
-            .unwrap()
+        for_tests(INSTANCE)
             .bootstrap(self.nodes[0].peer.parse().unwrap())
             .listen("127.0.0.1:0".parse().unwrap())
             .state_dir(&self.scratch.path().join(name))
@@ -134,6 +133,13 @@ async fn read(reader: &mut Reader, texts: &[&str]) -> Vec<Broadcast> {
         broadcasts.insert(broadcast.round, broadcast);
     }
     broadcasts.into_values().collect()
+}
+
+/// A configuration that writes and reads without a descriptor.
+fn for_tests(instance: &str) -> Config {
+    let variables = [("ZIPNET_INSTANCE", instance), ("DANGER_ZIPNET_TEST", "true")];
+    Config::from_variables(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -180,7 +186,7 @@ async fn a_publisher_is_not_ready_after_its_instance_has_stopped() {
 async fn what_is_published_lands_and_is_read() {
     let network = Network::start(Build::CURRENT).await;
     let mut one = Publisher::connect(network.config("one").send_delay(1).unwrap()).await.unwrap();
-    let without_folder = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let without_folder = for_tests(INSTANCE).bootstrap(network.nodes[0].peer.parse().unwrap());
     let without_folder = without_folder.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE);
     let mut other = Publisher::connect(without_folder).await.unwrap();
     one.ready().await.unwrap();
@@ -273,7 +279,7 @@ async fn whoever_can_not_connect_is_told_why() {
     // returned only at the timeout, so all three wait at once.
     let (sender, warnings) = std::sync::mpsc::channel();
     let config = network.config("other-build").on_warning(move |warning| drop(sender.send(warning.clone())));
-    let other = Config::new("test.another").unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let other = for_tests("test.another").bootstrap(network.nodes[0].peer.parse().unwrap());
     let other =
         other.listen("127.0.0.1:0".parse().unwrap()).state_dir(&network.scratch.path().join("another"));
     let (publisher, reader, other) = tokio::join!(
@@ -295,7 +301,7 @@ async fn whoever_can_not_connect_is_told_why() {
     let nobody = format!("{}@{}", "ab".repeat(32), unused.local_addr().unwrap());
     let timeout = Duration::from_millis(700);
     let config = |name: &str| {
-        let config = Config::new("test.retired").unwrap().bootstrap(nobody.parse().unwrap());
+        let config = for_tests("test.retired").bootstrap(nobody.parse().unwrap());
         let folder = network.scratch.path().join(name);
         config.listen("127.0.0.1:0".parse().unwrap()).state_dir(&folder).connect_timeout(timeout)
     };
@@ -313,9 +319,25 @@ async fn whoever_can_not_connect_is_told_why() {
     assert!(matches!(refused, ConnectError::ConnectTimeout { .. }), "{refused}");
 
     // A folder that another node holds.
-    let held = Config::new(INSTANCE).unwrap().state_dir(&network.scratch.path().join("server-1"));
+    let held = for_tests(INSTANCE).state_dir(&network.scratch.path().join("server-1"));
     let refused = Publisher::connect(held).await.expect_err("it is held").to_string();
     assert!(refused.contains("another process holds it"), "{refused}");
+    network.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn without_a_descriptor_a_program_neither_writes_nor_reads() {
+    let network = Network::start(Build::CURRENT).await;
+    let config = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let config = config.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE);
+
+    let refused = Reader::connect(config.clone()).await.unwrap_err().to_string();
+    assert!(refused.contains("without the operators' descriptor"), "{refused}");
+    assert!(Publisher::connect_with_reader(config.clone()).await.is_err());
+
+    let publisher = Publisher::connect(config).await.unwrap();
+    assert!(matches!(publisher.send("it was me").await, Err(SendError::NoDescriptor)));
+    publisher.close().await.unwrap();
     network.stop().await;
 }
 
@@ -334,7 +356,6 @@ async fn a_program_learns_of_risks_deadlines_anonymity_sets_and_stalls() {
         }
     };
     let first = Publisher::connect(config("first")).await.unwrap();
-    assert!(warned("config").await.contains("ZIPNET_SERVERS is not set"));
 
     // Alone, it is in no round.
     let alone = first.status().await.unwrap();

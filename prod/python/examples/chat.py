@@ -27,7 +27,7 @@ async def read(reader: zipnet.Reader) -> None:
     async for item in reader:
         if isinstance(item, zipnet.Doubt):
             print("doubt:", item, file=sys.stderr)
-        elif item.confirmed:
+        else:
             for message in item.messages:  # repr escapes control characters.
                 print(repr(message.data.decode(errors="replace")), flush=True)
 

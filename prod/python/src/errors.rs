@@ -45,7 +45,7 @@ pub(crate) fn send(error: SendError) -> PyErr {
         SendError::TooLong { bytes, payload_bytes } => {
             MessageTooLongError::new_err((text, bytes, payload_bytes))
         }
-        SendError::EndsInZero => exceptions::SendError::new_err(text),
+        SendError::EndsInZero | SendError::NoDescriptor => exceptions::SendError::new_err(text),
         SendError::QueueFull { queue_max } => QueueFullError::new_err((text, queue_max)),
         SendError::Closed => ClosedError::new_err(text),
     }

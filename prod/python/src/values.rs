@@ -111,6 +111,9 @@ impl Value for Doubt {
                 new(py, "Contradicted", (text, log, round.0, seen, other, peers(py, servers)?))
             }
             Self::Refused { reason, from } => new(py, "Refused", (text, reason.name(), from.to_string())),
+            Self::Unconfirmed { broadcast, decoding } => {
+                new(py, "Unconfirmed", (text, ((**broadcast).clone(), *decoding).to_python(py)?))
+            }
             Self::Behind { lost } => new(py, "Behind", (text, lost)),
         }
     }

@@ -3,16 +3,21 @@
 mod inputs;
 mod text;
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
+use zipnet_facts::ExitCode;
+use zipnet_facts::variable::TEST_SWITCH;
+use zipnet_node::descriptor::Descriptor;
 use zipnet_reports::Exit;
 use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
 
 use self::inputs::Inputs;
+use super::descriptor;
 use crate::error::{CliError, Context as _, Outcome};
 use crate::{flags, terminal};
 
@@ -35,6 +40,7 @@ pub(super) fn command() -> Command {
                 .value_parser(value_parser!(PathBuf))
                 .help("ZIPNET_AUDIT_LOG files or folders of all nodes; files may be compressed with gzip"),
         )
+        .arg(file("descriptor").help("A trusted descriptor, whose servers and floor every round must have"))
         .arg(flags::peer_list("servers").help("Servers that must be in every roster, separated by commas"))
         .arg(
             flags::peer_list("aggregator")
@@ -70,14 +76,8 @@ pub(super) fn command() -> Command {
 
 /// Audits the logs, and prints the report. Only a violation gives the exit code 1.
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
+    let expected = expected(matches)?;
     let Inputs { logs, skipped, unreadable } = Inputs::find(matches.get_many("log").expect("it is required"));
-    let peers = |name| flags::listed(matches, name).map(|node| node.peer).collect();
-    let expected = Expected {
-        servers: peers("servers"),
-        aggregators: peers("aggregator"),
-        min_participants: *matches.get_one("min-participants").expect("it has a default"),
-        relay_logs: !matches.get_flag("no-relay-logs"),
-    };
     let broadcasts = matches.get_one::<PathBuf>("broadcasts").map(PathBuf::as_path);
     let audit = Audit::of(&logs, unreadable, &expected, broadcasts).exit_code(Exit::Inconclusive.code())?;
     if flags::is_json(matches) {
@@ -93,6 +93,30 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     // A violation takes precedence over a failure to write the scenario.
     let exit = if audit.exit() == Exit::Violated { Exit::Violated } else { Exit::Configuration };
     written.map(|()| audit.exit().code()).exit_code(exit.code())
+}
+
+/// What the logs are compared with. Without trusted servers, anybody could have written them with fresh keys.
+fn expected(matches: &ArgMatches) -> Result<Expected, CliError> {
+    let peers = |name| flags::listed(matches, name).map(|node| node.peer).collect();
+    let mut expected = Expected {
+        servers: peers("servers"),
+        aggregators: peers("aggregator"),
+        min_participants: *matches.get_one("min-participants").expect("it has a default"),
+        relay_logs: !matches.get_flag("no-relay-logs"),
+    };
+    if let Some(path) = matches.get_one::<PathBuf>("descriptor") {
+        let descriptor = descriptor::read(path, Descriptor::parse).exit_code(Exit::Configuration.code())?;
+        expected.servers.extend(descriptor.operators.pins(&BTreeSet::new()).servers);
+        expected.min_participants = expected.min_participants.max(descriptor.min_participants);
+    }
+
+    let is_test = std::env::var(TEST_SWITCH).is_ok_and(|value| value == "true");
+    if expected.servers.is_empty() && !is_test {
+        let text = "anyone can make logs that pass, with fresh keys. Pass the instance's\n\
+                    --descriptor, or name at least one server that you trust with --servers.";
+        return Err(CliError::from(text).with_code(ExitCode::Usage.number()));
+    }
+    Ok(expected)
 }
 
 fn write_scenario(logs: &[Input], path: &Path) -> Result<(), CliError> {

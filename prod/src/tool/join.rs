@@ -3,12 +3,11 @@
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
 //! `location` finds the member's `folder`, or `resume` does without a descriptor, and repeats the `options` in its
-//! advice. `consent` guards the descriptor in it, and `confirmation` guards a folder that adds to the `memberships` in
-//! the user's `state_roots`. `settings` and `proxy` configure the client, and `service` installs the command for
-//! systemd. `upgrade` converts the folders of earlier releases.
+//! advice. `consent` guards the descriptor in it. `memberships` lists the folders in the user's `state_roots`, and
+//! `upgrade` converts those of earlier releases. `settings` and `proxy` configure the client, and `service` installs
+//! the command for systemd.
 
 mod board;
-mod confirmation;
 mod consent;
 mod folder;
 mod keep;
@@ -37,13 +36,12 @@ use zipnet_facts::pasted;
 use zipnet_node::descriptor::Descriptor;
 
 pub(super) use self::board::Membership;
-use self::confirmation::Unconfirmed;
 use self::folder::MemberFolder;
 use self::location::Locations;
+use self::memberships::KnownMembership;
 use self::memory::Memory;
 use self::options::Options;
 use self::page::Page;
-use self::session::Kept;
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
@@ -105,8 +103,8 @@ pub(super) fn command() -> Command {
                 .help("How long a message may wait for its outcome"),
         )
         .arg(
-            flags::lenient_duration_option("keep")
-                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored, and a running program follows it [default: the last choice, or 7d]"),
+            flags::long_duration_option("keep")
+                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored, and a running program follows it [default: the last choice, also for another instance, or 7d]"),
         )
         .arg(proxy::argument())
         .args(settings::arguments())
@@ -121,11 +119,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if let Some(instance) = matches.get_one::<String>("instance") {
         let locations = Locations::new(environment, instance);
         let path = locations.choose(given, None)?;
+        let period = keep::chosen(&path, period, environment)?;
         request(&locations, &path, instance, copy, &proxy)?;
         return keep::change(&path, period, environment).await.map(|()| 0);
     }
 
-    let is_resumed = source.is_none();
     // The guards below treat the folder's own descriptor as if the member had named it.
     let (source, given) = match source {
         Some(source) => (source.clone(), given.cloned()),
@@ -143,20 +141,16 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let path = locations.choose(given, Some(source))?;
 
     let expected = matches.get_one("fingerprint");
-    consent::check(&descriptor, source, &path, expected)?;
-    let unconfirmed = match expected {
-        Some(_) => None,
-        None => Unconfirmed::find(&descriptor, &path, given, environment),
-    };
-    if let Some(unconfirmed) = &unconfirmed {
-        unconfirmed.warn();
-    }
+    let is_known = |it: &KnownMembership| it.folder == memberships::resolved(&path);
+    let is_own = given.is_some() || memberships::all(environment).iter().any(is_known);
+    consent::check(&descriptor, source, (&path, is_own), expected)?;
+    let period = keep::chosen(&path, period, environment)?;
 
     if copy.is_some() {
         if let Some(folder) = MemberFolder::lock(&path)? {
-            folder.keep(&descriptor, unconfirmed.as_ref())?;
+            upgrade::upgrade(&folder, environment).await?;
+            folder.keep(&descriptor)?;
         }
-        confirmation::confirm(&path, expected)?;
         keep::change(&path, period, environment).await?;
         return request(&locations, &path, instance, copy, &proxy);
     }
@@ -171,7 +165,6 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
         proxy.settle(&path, true)?;
-        confirmation::confirm(&path, expected)?;
         keep::change(&path, period, environment).await?;
         return show_running(&path, &descriptor).await;
     }
@@ -190,18 +183,12 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     // A member who leaves can be identified, so a full disk must not stop it.
     upgrade::upgrade(&folder, environment).await.unwrap_or_else(|error| warn(&error.to_string()));
     let period = keep::at_start(&path, period);
-    folder.keep(&descriptor, unconfirmed.as_ref())?;
-    confirmation::confirm(&path, expected)?;
+    folder.keep(&descriptor)?;
     let (secret, peer) = folder.identity()?;
     locations.remember(&path);
     let config = settings.config(&descriptor, &folder, &secret, proxy.as_deref())?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
-    if unconfirmed.is_some() {
-        terminal::to_stdout(&format!("instance: {instance}\n\n"));
-    } else {
-        // The client follows later statements, so the sequences of a stored descriptor may be behind without harm.
-        introduce(&descriptor, expected.is_some() || is_resumed);
-    }
+    terminal::to_stdout(&format!("instance: {instance}\n{}\n\n", announcement(&descriptor)));
     match folder.write_request(&membership.request) {
         Ok(request) => show_request(&request),
         Err(error) => warn(&error.to_string()),
@@ -241,9 +228,9 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let is_noted = folder.write_page(&address).inspect_err(|error| warn(&error.to_string())).is_ok();
     show_page(&address);
 
-    let kept = Kept { memory: Some(Memory::new(folder.files(), period)), unconfirmed };
+    let memory = Some(Memory::new(folder.files(), period));
     tokio::select! {
-        ended = session::run(page, config, membership, kept, within, asked) => ended.map(|()| 0),
+        ended = session::run(page, config, membership, memory, within, asked) => ended.map(|()| 0),
         never = folder.retry_page(&address), if !is_noted => match never {},
     }
 }
@@ -319,17 +306,6 @@ fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf
         }
     }
     words
-}
-
-fn introduce(descriptor: &Descriptor, is_compared: bool) {
-    let name = descriptor.operators.instance().name();
-    terminal::to_stdout(&format!("instance: {name}\n{}\n\n", announcement(descriptor)));
-    if !is_compared {
-        say(
-            "Compare the fingerprint with one from an operator whom you trust, received over another channel. If they \
-             differ, or the announced sequences are higher, stop here.",
-        );
-    }
 }
 
 fn show_request(request: &Path) {

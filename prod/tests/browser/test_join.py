@@ -50,6 +50,10 @@ def init(folder: str, *more: str, instance: str = "readers.club") -> None:
     zipnet("init", folder, "--instance", instance, "--clients", "2", "--max-absent", "2", *places, *more)
 
 
+def fingerprint_of(descriptor):
+    return json.loads(zipnet("descriptor", "show", descriptor, "--format", "json"))["fingerprint"]
+
+
 def mock_systemctl() -> Path:
     """Returns the folder to put on the PATH."""
     tools = OUT / "tools"
@@ -112,7 +116,8 @@ class Join(unittest.TestCase):
         return Program(self, name, command, OUT / "group" / name, **variables)
 
     def member(self, name: str, *more: str, **variables: str) -> Program:
-        return Program(self, name, [BIN / "zipnet", "join", DESCRIPTOR, *more], **variables)
+        command = [BIN / "zipnet", "join", DESCRIPTOR, "--fingerprint", fingerprint_of(DESCRIPTOR), *more]
+        return Program(self, name, command, **variables)
 
     def site(self, port: int) -> int:
         site = http.server.ThreadingHTTPServer(("127.0.0.1", port), Site)
@@ -149,14 +154,14 @@ class Join(unittest.TestCase):
             page.get_by_role("button", name="Send").click()
         if answer.value.status == http.HTTPStatus.CONFLICT:
             page.locator("#consent").click()
-        expect(page.get_by_role("textbox", name="Write a message")).to_have_value("")
+        expect(page.get_by_role("textbox", name="Write a message")).to_have_text("")
 
     def publish(self, page, text):
         """On a busy machine a round can be abandoned, and then the page must say that the message did not land."""
         for _ in range(5):
-            count = page.locator("#own li").count()
+            newest = page.evaluate("Number(document.querySelector('#own li')?.dataset.id ?? 0)")
             self.write(page, text)
-            expect(page.locator("#own li")).to_have_count(count + 1)
+            page.wait_for_selector("#own li:first-child" + (f":not([data-id='{newest}'])" if newest else ""))
             state = page.locator("#own li").first.locator(".state")
             expect(state).not_to_contain_text("Waiting")
             if state.inner_text().startswith("Published in round"):
@@ -169,10 +174,6 @@ class Join(unittest.TestCase):
         alice, bob = self.member("alice"), self.member("bob")
         hers, his = self.open(alice.address()), self.open(bob.address())
 
-        # Before their admission, they can compare the fingerprint and read.
-        fingerprint = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", DESCRIPTOR))[1]
-        self.assertEqual(alice.printed(r"^fingerprint: (\S+)"), fingerprint)
-        expect(hers.locator("#fingerprint")).to_have_text(fingerprint)
         expect(hers.get_by_role("status")).to_have_text("Waiting to be admitted")
         expect(hers.locator("#knowledge")).to_contain_text("The last round had 2 participants")
         expect(hers.locator("#floor")).to_contain_text("at least 2 participants")
@@ -279,8 +280,7 @@ class Join(unittest.TestCase):
         requests = []
         page.on("request", lambda request: requests.append((request.method, urlsplit(request.url).path)))
         box = page.get_by_role("textbox", name="Write a message")
-        for name, value in {"autocomplete": "off", "spellcheck": "false"}.items():
-            expect(box).to_have_attribute(name, value)
+        expect(box).to_have_attribute("spellcheck", "false")
         box.press_sequentially("a draft")
         with page.expect_response("**/api/state/*"):
             box.fill("ä" * 513)
@@ -288,7 +288,7 @@ class Join(unittest.TestCase):
         self.assertEqual([it for it in requests if not re.fullmatch(r"GET /api/state/\d+", " ".join(it))], [])
         page.get_by_role("button", name="Send").click()
         expect(page.locator("#refusal")).to_have_text("The message is too long. Nothing was sent.")
-        expect(box).to_have_value("ä" * 513)
+        expect(box).to_have_text("ä" * 513)
 
     def check_other_origins(self, address):
         parts = urlsplit(address)
@@ -303,7 +303,7 @@ class Join(unittest.TestCase):
                 self.assertEqual("zipnet-proof" in response.headers, headers == token)
                 return response.status, response.read().decode()
 
-        routes = ("GET /api/state/0", "POST /api/own", "DELETE /api/own", "DELETE /api/own/1")
+        routes = ("GET /api/state/0", "POST /api/own", "DELETE /api/own/1")
         for method, path in map(str.split, routes):
             for headers, status in (
                 ({}, 401),
@@ -395,7 +395,17 @@ class Join(unittest.TestCase):
         expect(page.locator("#removed")).to_contain_text("removed 3 hidden characters")
         local.printed("(The plant closes. می\u200cروم)$")
         self.look(page, "removed")
-        page.get_by_role("button", name="Clear finished ones").click()
+
+        # Neither the list nor the box's undo history keeps what the member wrote.
+        page.get_by_role("textbox").press_sequentially("two")
+        page.keyboard.press("Enter")
+        page.keyboard.type("lines")
+        expect(page.locator("#length")).to_contain_text("9 of")
+        page.locator("#send").click()
+        expect(page.locator("#own .text").first).to_have_js_property("textContent", "two\nlines")
+        for keys in ["Control+z"] * 3 + ["Control+Shift+z"] * 3:
+            page.keyboard.press(keys)
+            expect(page.get_by_role("textbox")).to_be_empty()
         expect(page.locator("#own-section")).to_be_hidden()
         self.assertEqual(local.stop(), 0)
 
@@ -411,12 +421,12 @@ class Join(unittest.TestCase):
         states, box = page.locator("#own .state"), page.get_by_role("textbox")
         page.get_by_role("button", name="Withdraw").first.dblclick(delay=150)
         expect(states).to_contain_text(["Withdrawn", "Waiting"])
-        expect(box).to_have_value("")
+        expect(box).to_have_text("")
 
         hours.write_bytes(bytes(1))
         expect(states).to_contain_text(["Withdrawn", "your computer slept"])
         page.get_by_role("button", name="Edit").last.click()
-        expect(box).to_have_value("the figures are wrong")
+        expect(box).to_have_text("the figures are wrong")
         page.locator("#send").click()
         expect(page.locator("#refusal")).to_contain_text("Do not send it again at once")
         self.look(page, "returned")
@@ -491,7 +501,7 @@ class Join(unittest.TestCase):
         self.assertRegex((folder / "member.request").read_text(), rf"^zipnet-request-1 readers.club client-\w+\n{peer}")
 
         init("impostor")
-        other = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", "impostor/descriptor.json"))[1]
+        other = fingerprint_of("impostor/descriptor.json")
         arguments = ["join", "impostor/descriptor.json", "--fingerprint", f"{other[:32]} {other[32:]}"]
         self.assertIn("stop it or its service first", zipnet(*arguments, home="carol", code=1))
         self.assertEqual(carol.stop(), 0)
@@ -504,28 +514,35 @@ class Join(unittest.TestCase):
         (folder / "secret").unlink()
         self.assertIn("restore it", zipnet("join", DESCRIPTOR, home="carol", code=1))
 
-    def test_a_further_membership_needs_its_fingerprint(self) -> None:
-        home, similar = "judy", "similar/descriptor.json"
-        init("similar", instance="readers.club.")
-        fingerprint = re.search(r"fingerprint +(\S+)", zipnet("descriptor", "show", similar))[1]
-        zipnet("join", DESCRIPTOR, "--request-to", "judy.request", home=home)
-        printed = zipnet("join", similar, "--install-service", home=home, path=f"{mock_systemctl()}:{os.defpath}")
-        self.addCleanup(os.kill, int((OUT / home / "pid").read_text()), signal.SIGTERM)
+    def test_the_page_makes_the_browser_contact_no_other_host(self) -> None:
+        """Only the browser's own log has the requests that it makes by itself. No name resolves, so none leaves."""
 
-        page = self.open(re.search(r"http://\S+", printed)[0])
-        expect(page.get_by_role("status")).to_have_text("Fingerprint needed")
-        expect(page.locator("#notice")).to_contain_text('already a member of "readers.club".')
-        expect(page.locator("#form")).to_be_hidden()
-        self.assertNotIn(fingerprint, printed + page.content())
-        self.look(page, "needs-fingerprint")
+        def start(name: str, address: str) -> Program:
+            flags = ["--headless", "--no-sandbox", "--remote-debugging-port=0", f"--user-data-dir={OUT / name}"]
+            flags += ["--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-proxy-server"]
+            command = [shutil.which("chromium"), *flags, f"--log-net-log={OUT / name}.json", address]
+            return Program(self, name, command, PATH=os.defpath)
 
-        zipnet("join", similar, "--fingerprint", fingerprint, home=home)
-        expect(page.locator("#form")).to_be_visible()
+        def requests(name: str) -> list[str]:
+            log = OUT / f"{name}.json"
+            return re.findall(r'"url":"https?://([^"]+)', log.read_text() if log.exists() else "")
+
+        # This one starts earlier and stops later, so it makes all of the browser's usual requests.
+        plain = start("plain-browser", f"http://127.0.0.1:{self.site(0)}/")
+        browser = start("judys-browser", self.member("judy").address())
+        until("many polls", lambda: sum("/api/state/" in it for it in requests("judys-browser")) > 40)
+        browser.stop()
+        time.sleep(10)
+        plain.stop()
+
+        usual, hosts = ({it.split("/")[0].split(":")[0] for it in requests(f"{name}-browser")} for name in ("plain", "judys"))
+        self.assertEqual(hosts - usual, set())
 
     def test_the_service_runs_the_same_member(self):
         """A stand-in for systemctl runs the unit's command. systemd checks the unit, if it is installed."""
         home, tools = "dave 100%", mock_systemctl()
         arguments = ["join", DESCRIPTOR, "--install-service", "--send-delay", "1"]
+        arguments += ["--fingerprint", fingerprint_of(DESCRIPTOR)]
         self.assertIn("leave out --install-service", zipnet(*arguments, home=home, code=1, path="/nonexistent"))
         printed = zipnet(*arguments, home=home, path=f"{tools}:{os.defpath}")
         self.addCleanup(os.kill, int((OUT / home / "pid").read_text()), signal.SIGTERM)

@@ -170,7 +170,8 @@ fn a_reader_convicts_a_server_that_signs_two_records() {
     });
     let kept = instance.folder().join("evidence");
     let kept = kept.to_str().unwrap();
-    let environment = variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap())]);
+    let environment =
+        variables([("XDG_STATE_HOME", instance.folder().to_str().unwrap()), ("DANGER_ZIPNET_TEST", "true")]);
     let tail = ["tail", "--instance", NAME, "--bootstrap", &member.peer, "--evidence", kept];
     // The reader asks the servers in turn, so it reaches the Byzantine one after a varying number of rounds.
     let mut reader = Process::of("zipnet", &[&tail[..], &["--from", &from]].concat(), &environment);

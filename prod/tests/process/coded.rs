@@ -33,6 +33,7 @@ fn thirty_two_writers_land_in_one_round() {
     let folder = tempfile::tempdir().unwrap();
     let keep = folder.path().to_str().unwrap();
     let arguments = ["local", "--layout", "coded", "--clients", "32", "--period", "3s", "--keep", keep];
+    let arguments = [&arguments[..], &["--send-delay", "0"]].concat();
     let local = Local(Process::of("zipnet", &arguments, &variables([])));
     local.0.wait_text("every node is up");
     let round = until("32 clients report the same round", || {

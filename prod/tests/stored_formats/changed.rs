@@ -34,7 +34,8 @@ fn an_archive_has_both_logs_in_their_order_and_layout_even_without_its_index() {
     unpack(stored("archive"), &folder);
     let archive = folder.to_str().unwrap();
     assert_eq!(output("zipnet", &["archive", archive, "--list"]), text("3998179a/expected/changed/logs.txt"));
-    let printed = with_descriptor(&["tail", "--offline", "--format=json", "--archive", archive]);
+    let printed =
+        with_descriptor(&["tail", "--offline", "--provisional", "--format=json", "--archive", archive]);
     assert_contains(&json_lines(&printed.assert_code(0).stdout).into(), &records().into());
     with_descriptor(&["archive", archive, "--verify"]).assert_code(0);
 
@@ -76,8 +77,10 @@ fn nodes_and_their_archive_continue_a_log_that_a_variable_started() {
     );
     writer.kill();
     // The nodes may have dropped some rounds before the archive connected, and such a gap gives exit code 1.
-    let read =
-        json_lines(&with_descriptor(&["tail", "--offline", "--format=json", "--archive", archive]).stdout);
+    let read = json_lines(
+        &with_descriptor(&["tail", "--offline", "--provisional", "--format=json", "--archive", archive])
+            .stdout,
+    );
     assert_contains(&read[..records.len()].into(), &records[..].into());
     let newest = read.last().unwrap();
     assert!(newest["log"] == last["log"] && newest["round"].as_u64() > last["round"].as_u64(), "{newest}");
@@ -107,6 +110,7 @@ fn a_reader_keeps_its_earlier_positions_and_statements() {
             "tail",
             "--listen=127.0.0.1:0",
             "--format=json",
+            "--provisional",
             &format!("--bootstrap={}", instance.servers[0].peer),
             &format!("--state-dir={}", state.display()),
             &format!("--archive={}", stored("archive")),

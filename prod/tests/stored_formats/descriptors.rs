@@ -71,7 +71,9 @@ fn a_state_folder_has_the_newest_statement_of_each_operator() {
         let stored = text(&path("statements"));
         for line in stored.lines() {
             fs::write(&file, line).unwrap();
-            output("zipnet", &["descriptor", "verify", &fixture(&path("deployment/descriptor.json")), &file]);
+            let descriptor = fixture(&path("deployment/descriptor.json"));
+            let fingerprint = shown(&descriptor)["fingerprint"].as_str().unwrap().to_owned();
+            output("zipnet", &["descriptor", "verify", &descriptor, &file, "--fingerprint", &fingerprint]);
             assert_contains(&shown(&file), &json(line));
         }
         let newest = ["statement-2.json", "deployment/offline/operator-2.key.last"]

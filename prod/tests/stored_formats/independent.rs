@@ -132,7 +132,6 @@ fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
     // loaded, which removes the empty line.
     let statements = stored("frank/client/statements");
     fs::write(folders.path("frank/client/statements"), format!("{statements}\n")).unwrap();
-    fs::remove_file(folders.path("frank/member.request")).unwrap();
 
     folders.join("other.json", "frank").wait_text("another fingerprint");
     let mut joined = folders.join("frank/descriptor.json", "frank");
@@ -147,6 +146,10 @@ fn a_member_joins_again_with_its_identity_and_its_newer_pins() {
 #[test]
 fn a_member_joins_with_the_secret_of_its_request() {
     let folders = Folders::unpack(STORED);
+    let fingerprint = expected("fingerprint");
+    let first =
+        format!("join alice/descriptor.json --state-dir heidi/client --fingerprint {}", fingerprint.trim());
+    folders.zipnet(&format!("{first} --request-to copy")).assert_code(0);
     folders.join("alice/descriptor.json", "heidi/client").stop_after("http://127.0.0.1").assert_code(0);
     assert_eq!(folders.requester("heidi/client/member.request"), member("heidi"));
 }

@@ -148,8 +148,12 @@ fn former_descriptor() -> String {
     format!("descriptor-{:.10}.json", shown["fingerprint"].as_str().unwrap())
 }
 
+/// That release printed a text with a line break in hexadecimal.
 fn records() -> Vec<Value> {
-    json_lines(&expected("records.jsonl"))
+    let text = "before the rotation,\nin \"two\" lines \u{2764}";
+    let (then, now) =
+        (format!("\"hex\":\"{}\"", hex::encode(text)), format!("\"text\":{}", Value::from(text)));
+    json_lines(&expected("records.jsonl").replace(&then, &now))
 }
 
 fn stored(path: &str) -> String {

@@ -347,7 +347,12 @@ impl Ended {
 
 /// Runs `zipnet` to its end, with an empty environment.
 pub(crate) fn zipnet(arguments: &[&str]) -> Ended {
-    run("zipnet", arguments, &BTreeMap::new())
+    run("zipnet", arguments, &for_tests())
+}
+
+/// The environment in which a reader or an audit needs no trusted servers.
+pub(crate) fn for_tests() -> BTreeMap<String, String> {
+    variables([("DANGER_ZIPNET_TEST", "true")])
 }
 
 /// Runs a command to its end.
@@ -612,6 +617,7 @@ impl Instance {
                 ("ZIPNET_LISTEN", &format!("{}:0", own_host())),
                 ("ZIPNET_FORMAT", "json"),
                 ("ZIPNET_ANNOUNCE_INTERVAL", "2s"),
+                ("DANGER_ZIPNET_TEST", "true"),
             ]);
             let mut set = |name: &str, value: &str| drop(variables.insert(name.to_owned(), value.to_owned()));
             match role {

@@ -237,6 +237,7 @@ pub(crate) fn variables(
         ("ZIPNET_SECRET", secret_of(name)),
         ("ZIPNET_STATE_DIR", folder.display().to_string()),
         ("ZIPNET_ANNOUNCE_INTERVAL", "2s".to_owned()),
+        ("DANGER_ZIPNET_TEST", "true".to_owned()),
     ]);
     match role {
         Role::Server => {

@@ -79,10 +79,12 @@ fn tail_resumes_from_an_archive_and_fetches_only_whole_files() {
 
     // The servers keep only eight records.
     instance.aggregator.process_mut().kill();
-    let plain = objects(tail(&["--from", "r1", "--count", "1"]).assert_code(1));
+    let plain = objects(tail(&["--from", "r1", "--count", "1", "--archive-wait", "1s"]).assert_code(1));
     assert!(plain.iter().all(|line| line["round"].is_u64()), "without the new flags, every line is a record");
-    let gap =
-        objects(tail(&["--from", "r1", "--count", "1", "--archive", "/no/such/archive"]).assert_code(1));
+    let gap = objects(
+        tail(&["--from", "r1", "--count", "1", "--archive", "/no/such/archive", "--archive-wait", "1s"])
+            .assert_code(1),
+    );
     assert_eq!((&gap[0]["gap"]["from"], &gap[0]["gap"]["oldest"]), (&1.into(), &gap[1]["round"]));
 
     let (url, requests) = serve(folder);
@@ -112,7 +114,7 @@ fn an_archive_with_only_old_records_is_not_ready() {
     let metrics = reserved_address().to_string();
     let reader = ["--instance", NAME, "--bootstrap", &instance.servers[0].peer, "--listen", "127.0.0.1:0"];
     let archive = [&["archive", &folder, "--metrics", &metrics], &reader[..]].concat();
-    let _archiver = Process::of("zipnet", &archive, &variables([]));
+    let _archiver = Process::of("zipnet", &archive, &crate::support::for_tests());
 
     let page = |path| exchange(&mut TcpStream::connect(&metrics).ok()?, path);
     until("a stored record", || {

@@ -52,7 +52,7 @@ fn duration_flags_share_their_units() {
         let ended = home.run(&format!("join --instance acme --keep {time} --within {time}"));
         assert_eq!(ended.assert_code(0).stderr, "");
     }
-    home.run("join --instance acme --keep 30M").assert_code(0).assert_stderr("read as 30 months");
+    home.run("join --instance acme --keep 30M").assert_code(78).assert_stderr("m for minutes");
     home.run("join --instance acme --within 5M").assert_code(78).assert_stderr("m for minutes");
 }
 

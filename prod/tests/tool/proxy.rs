@@ -14,8 +14,10 @@ const WITH_PASSWORD: &str = "socks5://me:hunter2@127.0.0.1:1";
 #[test]
 fn a_member_keeps_its_proxy_until_it_names_another() {
     let home = Home::new();
-    home.init("group", "acme");
-    home.run(&format!("{JOIN} --request-to ~/request --proxy {PROXY}")).assert_code(0).assert_stdout(PROXY);
+    let fingerprint = home.init("group", "acme");
+    home.run(&format!("{JOIN} --fingerprint {fingerprint} --request-to ~/request --proxy {PROXY}"))
+        .assert_code(0)
+        .assert_stdout(PROXY);
 
     let mut member = home.start("join");
     member.wait_text("the proxy socks5://127.0.0.1:1 does not answer");

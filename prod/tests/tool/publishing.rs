@@ -55,7 +55,8 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
     let (first, lines_before) = (instance.servers[0].round() + 1, aggregator.process().lines().len());
     instance.wait_rounds(3);
     let published = writer.tool(&["publish", "thanks \u{2764}\u{fe0f}", "--format", "json"]);
-    assert_eq!((published.code, published.stderr.as_str()), (0, ""));
+    let warning = "warning: DANGER_ZIPNET_TEST is set, so this node does not protect authors or readers\n";
+    assert_eq!((published.code, published.stderr.as_str()), (0, warning));
     let published = published.json();
     assert_eq!((&published["outcome"], &published["participants"]), (&"landed".into(), &4.into()));
     instance.wait_rounds(3);
@@ -138,13 +139,17 @@ fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_
 }
 
 #[test]
-fn one_shot_use_warns() {
-    let mut client = Instance::new(1, |_| {}).clients.remove(0);
-    run("client", &["--stdin", "--within", "1s"], &client.variables)
-        .assert_code(0)
-        .assert_stderr("is identified as the author");
-    client.set("ZIPNET_MESSAGE", "hello");
-    assert!(run("client", &["check"], &client.variables).stderr.contains("identifies its author"));
+fn one_shot_use_needs_the_switch_in_the_environment() {
+    let mut instance = Instance::new(1, |_| {});
+    let (mut client, file) = (instance.clients.remove(0), instance.folder().join("node.env"));
+    run("client", &["--stdin", "--within", "1s"], &client.variables).assert_code(0);
+
+    client.variables.remove("DANGER_ZIPNET_TEST");
+    run("client", &["--stdin"], &client.variables).assert_code(78).assert_stderr("identifies the author");
+    std::fs::write(&file, "DANGER_ZIPNET_TEST=true\nZIPNET_MESSAGE=hello\n").unwrap();
+    run("client", &["--config", file.to_str().unwrap(), "check"], &client.variables)
+        .assert_code(78)
+        .assert_stderr("identifies the author");
 }
 
 #[test]
@@ -193,7 +198,7 @@ fn a_reader_resumes_without_a_gap_and_follows_a_new_log_from_its_start() {
     moved.assert_stderr("has replaced log");
     assert_ne!(records(&moved)[0]["log"], before[0]["log"]);
     assert_eq!(records(&moved)[0]["previous"], "0".repeat(64));
-    let start = |arguments: &[&str]| Process::of("zipnet", arguments, &variables([]));
+    let start = |arguments: &[&str]| Process::of("zipnet", arguments, &crate::support::for_tests());
     with_tail_arguments(&instance, &["--from", "r9000"], start)
         .stop_after("waiting for r9000")
         .assert_stderr("waiting for r9000, but log");
@@ -207,6 +212,6 @@ fn a_reader_names_the_peer_that_answers_in_place_of_its_bootstrap_peer() {
     let wrong = format!("{}@{address}", "ab".repeat(32));
     let state = instance.folder().join("lost").display().to_string();
     let arguments = ["tail", "--instance", NAME, "--bootstrap", &wrong, "--state-dir", &state];
-    Process::of("zipnet", &arguments, &variables([]))
+    Process::of("zipnet", &arguments, &crate::support::for_tests())
         .wait_text(&format!("another peer, {}, answers", &instance.servers[0].id()[..10]));
 }

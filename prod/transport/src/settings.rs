@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, TEST_SWITCH};
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_link::config::{ConfigError, is_plain_name, is_plain_value};
 use zipnet_link::config::{content_key, read_files};
@@ -107,7 +107,8 @@ impl Sources {
             }
         }
         for (name, value) in environment {
-            let ours = name.starts_with("ZIPNET_") && name != CONFIG || name == "RUST_LOG";
+            let ours = name.starts_with("ZIPNET_") && name != CONFIG
+                || ["RUST_LOG", TEST_SWITCH].contains(&name.as_str());
             if ours && !value.is_empty() {
                 settings.put(name, value.clone(), Origin::Variable);
             }

@@ -93,12 +93,11 @@ fn envelopes_do_not_pile_up_on_a_slow_uplink() {
 }
 
 #[test]
-fn a_client_warns_once_of_rounds_that_may_have_one_participant() {
+fn a_clients_status_shows_the_switch_and_the_lack_of_pins() {
     simulate(async |testbed| {
         let deployment = Deployment::new(&testbed, 1).started().await;
 
-        sleep_s(20).await;
-        assert_eq!(deployment.client.warnings_with("rounds with one participant"), 1);
+        assert!(deployment.client.view().await.is_test);
         assert!(deployment.client.view().await.unpinned);
     });
 }

@@ -12,6 +12,7 @@ use zipnet_facts::variable::{
 use super::files::content;
 use super::mistake::{ConfigError, Warning};
 use super::parameters::{PARAMETER_VARIABLES, parameter_settings};
+use super::trust;
 use super::value::parse_key;
 use crate::config::descriptor::{ClientSettings, Descriptor};
 
@@ -28,6 +29,8 @@ pub(super) fn apply(
     let path = path.to_owned();
     let unusable = |why| vec![ConfigError::Unreadable { file: DESCRIPTOR, path: path.clone(), why }];
     let descriptor = Descriptor::parse(text).map_err(|why| unusable(why.to_string()))?;
+    let is_test = trust::is_test(env);
+    let floor = trust::floor_under(descriptor.min_participants, is_test);
     warnings.extend(Descriptor::warnings(text));
     let mut variables = Variables { env, errors: Vec::new() };
     variables.fix(INSTANCE, descriptor.operators.instance().name(), |one, other| one == other);
@@ -36,14 +39,17 @@ pub(super) fn apply(
     });
     variables.fix_parameters(&descriptor.params);
     if role == Role::Server {
-        warnings.extend(variables.follow_as_server(&descriptor));
+        warnings.extend(variables.follow_as_server(&descriptor, floor));
         variables.share(ROUND_PERIOD, &descriptor.client_settings);
     }
     if role == Role::Client {
         for variable in ClientSettings::variables() {
             variables.share(variable.name, &descriptor.client_settings);
         }
-        variables.raise(MIN_PARTICIPANTS, descriptor.min_participants);
+        if descriptor.client_settings.is_empty() && !is_test {
+            variables.default_to(&ClientSettings::recommended());
+        }
+        variables.raise(MIN_PARTICIPANTS, floor);
         if let Some(floor) = descriptor.min_servers {
             variables.raise(MIN_SERVERS, floor);
         }
@@ -94,6 +100,15 @@ impl Variables<'_> {
         }
     }
 
+    /// Sets those of these variables that are unset.
+    fn default_to(&mut self, settings: &ClientSettings) {
+        for (variable, value) in settings.iter() {
+            if self.get(variable).is_none() {
+                self.env.insert(variable.to_owned(), value.to_owned());
+            }
+        }
+    }
+
     /// Sets the round parameters. The variables of the other layout must be unset.
     fn fix_parameters(&mut self, params: &RoundParams) {
         let settings = parameter_settings(params);
@@ -110,13 +125,11 @@ impl Variables<'_> {
     }
 
     /// Raises a server's floors, because clients decline the rounds below the descriptor's.
-    fn follow_as_server(&mut self, descriptor: &Descriptor) -> Vec<Warning> {
+    fn follow_as_server(&mut self, descriptor: &Descriptor, participants: u32) -> Vec<Warning> {
         // A server without a server floor requires all running servers, so setting one would let rounds omit some.
         let servers = descriptor.min_servers.filter(|_| self.get(MIN_SERVERS).is_some());
         let mut warnings = Vec::new();
-        for (variable, floor) in
-            [(MIN_PARTICIPANTS, Some(descriptor.min_participants)), (MIN_SERVERS, servers)]
-        {
+        for (variable, floor) in [(MIN_PARTICIPANTS, Some(participants)), (MIN_SERVERS, servers)] {
             let Some(floor) = floor else { continue };
             if self.get(variable).is_some_and(|set| is_below(set, floor)) {
                 warnings.push(Warning::BelowDescriptor { variable, floor });
@@ -184,6 +197,12 @@ mod tests {
             let (config, part) = client(&descriptor, local).unwrap();
             assert_eq!((config.tuning.rekey_s, part.send_delay, part.cadence), (900, 3, 2));
         }
+    }
+
+    #[test]
+    fn a_descriptor_without_client_settings_gives_every_program_the_same_ones() {
+        let (config, part) = client(&descriptor(), &[]).unwrap();
+        assert_eq!((config.tuning.rekey_s, part.send_delay), (900, 3));
     }
 
     #[test]

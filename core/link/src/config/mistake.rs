@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::duration::Ambiguity;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, Holds, INSTANCE, MESSAGE, SERVERS};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, DESCRIPTOR, Holds, INSTANCE, MESSAGE, SERVERS, TEST_SWITCH};
 use zipnet_facts::{VARIABLES, Variable, pasted};
 
 use super::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
@@ -28,10 +28,8 @@ pub enum Warning {
     AnyAggregator,
     /// An aggregator has no configured server.
     NobodyToBelieve,
-    /// A client pins no server.
-    NoPins,
-    /// A reader pins no server.
-    NoPinsToRead,
+    /// A client has no descriptor, so it cannot write.
+    NoDescriptor,
     /// A client publishes only in some rounds.
     Cadence { cadence: u32 },
     /// `ZIPNET_METRICS` listens on every interface.
@@ -68,6 +66,14 @@ pub enum Warning {
     MisplacedField { field: String },
 }
 
+impl Warning {
+    /// Whether it means nothing to a reader.
+    #[must_use]
+    pub const fn concerns_writing(&self) -> bool {
+        matches!(self, Self::Cadence { .. } | Self::NoDescriptor)
+    }
+}
+
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -81,7 +87,7 @@ impl fmt::Display for Warning {
             ),
             Self::NoAnonymity { min_participants } => write!(
                 f,
-                "ZIPNET_MIN_PARTICIPANTS={min_participants}: a round with one participant has no anonymity; set it to at least 2"
+                "ZIPNET_MIN_PARTICIPANTS={min_participants}: clients write only in rounds that require at least 2 participants; set it to at least 2"
             ),
             Self::AnyAggregator => f.write_str(
                 "ZIPNET_AGGREGATOR is not set: the first aggregator seen is approved, and it chooses who takes part",
@@ -90,12 +96,8 @@ impl fmt::Display for Warning {
                 "neither ZIPNET_SERVERS nor ZIPNET_BOOTSTRAP is set: on its first start this aggregator \
                  trusts the first servers that it discovers",
             ),
-            Self::NoPins => f.write_str(
-                "ZIPNET_SERVERS is not set: this client learns the servers from the network without \
-                 checking them, and its anonymity depends on them",
-            ),
-            Self::NoPinsToRead => f.write_str(
-                "ZIPNET_SERVERS is not set: this reader trusts the first roster that it sees",
+            Self::NoDescriptor => f.write_str(
+                "ZIPNET_DESCRIPTOR is not set: this client sends only cover traffic, and refuses messages",
             ),
             Self::Cadence { cadence } => write!(
                 f,
@@ -207,6 +209,12 @@ pub enum ConfigError {
     Twice { variable: &'static str, file: &'static str },
     /// The `path` in the `…_FILE` variable `file` could not be read.
     Unreadable { file: &'static str, path: String, why: String },
+    /// A server has a descriptor, but lacks this list.
+    Unlisted { variable: &'static str },
+    /// A reader has neither a descriptor nor pins.
+    NobodyTrusted,
+    /// A variable or a flag that publishes as the client starts.
+    OnlyForTests { what: &'static str },
 }
 
 impl fmt::Display for ConfigError {
@@ -257,6 +265,20 @@ impl fmt::Display for ConfigError {
             Self::MessageTooLong { len, len_max } => {
                 write!(f, "ZIPNET_MESSAGE has {len} bytes: a payload holds at most {len_max}")
             }
+            Self::Unlisted { variable } => write!(
+                f,
+                "{variable} is not set: members rely on a server with a descriptor to admit only known peers; list \
+                 them there, or use the files of zipnet deployment"
+            ),
+            Self::NobodyTrusted => f.write_str(
+                "a reader cannot tell genuine records from forged ones without the operators' descriptor: pass it as \
+                 --descriptor or ZIPNET_DESCRIPTOR, or name the servers in ZIPNET_SERVERS",
+            ),
+            Self::OnlyForTests { what } => write!(
+                f,
+                "{what} publishes as the client starts, which identifies the author: keep the client running, and use \
+                 zipnet publish. For a test, set {TEST_SWITCH}=true"
+            ),
             Self::Twice { variable, file } => {
                 write!(f, "{variable} and {file} are both set: set one of them")
             }
@@ -284,10 +306,13 @@ impl ConfigError {
             | Self::Invalid { variable, .. }
             | Self::SecretForOtherRole { variable, .. }
             | Self::Hidden { variable }
+            | Self::Unlisted { variable }
             | Self::Twice { variable, .. }
             | Self::Unreadable { file: variable, .. } => Some(variable),
             Self::MessageTooLong { .. } => Some(MESSAGE),
-            Self::Unknown { .. } | Self::NoText { .. } => None,
+            Self::Unknown { .. } | Self::NoText { .. } | Self::NobodyTrusted | Self::OnlyForTests { .. } => {
+                None
+            }
         }
     }
 }

@@ -12,9 +12,9 @@ use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
-    COMMITTEE_SECRET_FILE, DESCRIPTOR, FIRST_VOTERS, Holds, KEY_LIFETIME, MAX_ABSENT, MESSAGE,
-    MIN_PARTICIPANTS, MIN_SERVERS, NEW_LOG, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION,
-    SEND_DELAY, SEND_DELAY_MOST, SERVERS, Unset, Variable,
+    COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds, KEY_LIFETIME, MAX_ABSENT, MESSAGE, MIN_PARTICIPANTS,
+    MIN_SERVERS, NEW_LOG, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SEND_DELAY,
+    SEND_DELAY_MOST, SERVERS, Unset, Variable,
 };
 
 use super::mistake::{ConfigError, TIME_USUAL, Warning, nearest};
@@ -235,9 +235,6 @@ impl<'a> Reader<'a> {
     /// `params` is `None` if they are invalid.
     pub(super) fn client(&mut self, params: Option<&RoundParams>) -> ClientPart {
         let pins: BTreeSet<_> = self.peers(SERVERS).into_iter().map(|pin| pin.peer).collect();
-        if self.text(SERVERS).or(self.text(DESCRIPTOR)).is_none() {
-            self.warnings.push(Warning::NoPins);
-        }
         let message = self.text(MESSAGE).map(str::to_owned);
         if let Some(len) = message.as_ref().map(String::len)
             && let Some(params) = params

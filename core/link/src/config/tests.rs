@@ -122,7 +122,7 @@ fn defaults_are_those_of_the_contract() {
     assert!(config.secret.is_none());
     let Part::Client(part) = config.part else { panic!("a client has its part") };
     assert_eq!((part.cadence, part.message, part.min_servers), (1, None, None));
-    assert_eq!(warnings, [Warning::NoPins]);
+    assert_eq!(warnings, [Warning::NoDescriptor]);
 }
 
 #[test]
@@ -349,7 +349,7 @@ fn warnings_are_the_sentences_that_operators_read() {
              monitoring reaches",
             "ZIPNET_COMMITTEE_SECRET is short: an attacker who guesses it can join the committee; use 64 \
              random hexadecimal digits",
-            "ZIPNET_MIN_PARTICIPANTS=1: a round with one participant has no anonymity; set it to at least 2",
+            "ZIPNET_MIN_PARTICIPANTS=1: clients write only in rounds that require at least 2 participants; set it to at least 2",
             "ZIPNET_AGGREGATOR is not set: the first aggregator seen is approved, and it chooses who takes part",
             "ZIPNET_FIRST_VOTERS=1: a committee of fewer than 3 servers stops if any of them stops",
             "ZIPNET_NEW_LOG is set: this server starts a new log and will not join any other; existing \
@@ -361,7 +361,7 @@ fn warnings_are_the_sentences_that_operators_read() {
 #[test]
 fn a_comment_after_a_secret_is_warned_of_but_a_number_sign_in_a_message_is_not() {
     let warns = |variable, value| {
-        let (_, warnings) = client(&[(variable, value)]).expect("complete");
+        let (_, warnings) = client(&[(variable, value), ("DANGER_ZIPNET_TEST", "true")]).expect("complete");
         warnings.iter().any(|warning| matches!(warning, Warning::TrailingComment { .. }))
     };
 
@@ -372,18 +372,21 @@ fn a_comment_after_a_secret_is_warned_of_but_a_number_sign_in_a_message_is_not()
 
 #[test]
 fn a_reader_reads_the_variables_of_a_client_that_concern_it() {
-    let all = env(&[(INSTANCE, "acme.mainnet"), (MIN_SERVERS, "2"), (MESSAGE, "hello"), (CADENCE, "2")]);
+    let pin = "11".repeat(32);
+    let all = env(&[
+        (INSTANCE, "acme.mainnet"),
+        ("ZIPNET_SERVERS", &pin),
+        (MIN_SERVERS, "2"),
+        (MESSAGE, "hello"),
+        (CADENCE, "2"),
+    ]);
     let (config, warnings) = Config::reader_from_env(&all, Build::CURRENT).expect("complete");
     assert_eq!((config.role(), config.secret.is_none()), (Role::Client, true));
     let Part::Reader(part) = &config.part else { panic!("a reader has its part") };
-    assert_eq!((part.pins.len(), part.min_servers, part.from), (0, Some(2), None));
+    assert_eq!((part.pins.len(), part.min_servers, part.from), (1, Some(2), None));
     assert_eq!(
         sentences(&warnings),
-        [
-            "ZIPNET_SERVERS is not set: this reader trusts the first roster that it sees",
-            "ZIPNET_MESSAGE has no effect on a reader",
-            "ZIPNET_CADENCE has no effect on a reader",
-        ]
+        ["ZIPNET_MESSAGE has no effect on a reader", "ZIPNET_CADENCE has no effect on a reader",]
     );
     let (config, warnings) =
         Config::reader_from_env(&env(&[(INSTANCE, "acme.mainnet"), (SERVERS, HEX)]), Build::CURRENT)

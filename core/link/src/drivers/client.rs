@@ -43,7 +43,6 @@ use crate::event::Event;
 use crate::host::Host;
 use crate::status::{
     Attendance, Cause, ClientView, Declined, Floors, NodeView, Progress, RoutingView, diagnose,
-    no_participant_floor,
 };
 
 /// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
@@ -81,6 +80,7 @@ pub async fn run<H: Host>(
         send_delay: part.send_delay,
         local_pins: part.pins.clone(),
         is_unpinned: part.pins.is_empty() && config.descriptor.is_none(),
+        may_write: config.may_write(),
         receipts: BTreeMap::new(),
         outcomes: Vec::new(),
         warnings: Warnings::new(endpoint.started),
@@ -136,6 +136,7 @@ struct ClientDriver<H: Host> {
     /// `ZIPNET_SERVERS`.
     local_pins: BTreeSet<PeerId>,
     is_unpinned: bool,
+    may_write: bool,
     /// Where to send each message's outcome and the size of its anonymity set.
     receipts: BTreeMap<RequestId, oneshot::Sender<Settled>>,
     /// Outcomes that wait until all other effects are done. Only an author has any, so they must not delay an envelope.
@@ -175,6 +176,9 @@ impl<H: Host> ClientDriver<H> {
         payload: Vec<u8>,
         within: Option<Duration>,
     ) -> Result<(), PublishError> {
+        if !self.may_write {
+            return Err(PublishError::NoDescriptor);
+        }
         self.runner.machine.accepts(&payload)?;
         let deadline = within.map(|within| host.now().after(within));
         self.feed(host, client::Input::Publish { request, payload });
@@ -403,7 +407,6 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
     fn housekeep(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
         let answers = endpoint.links.peers(Role::Aggregator).next().is_some();
         self.warnings.check_connection(endpoint, now, answers, self.runner.machine.is_enrolled());
-        self.warnings.check_setting(&endpoint.host, no_participant_floor(self.floors()));
     }
 
     fn is_quiet_until(&self, endpoint: &Endpoint<H>, later: Time) -> bool {
@@ -474,12 +477,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
         }
         // A verdict on evidence can close a link or admit a header after housekeeping has looked at them.
         if endpoint.config.attestation.gate.is_none() {
-            self.warnings.check_state(
-                endpoint,
-                now,
-                is_connected,
-                no_participant_floor(self.floors()).is_some(),
-            );
+            self.warnings.check_state(endpoint, now, is_connected, false);
             let in_use = self.routing.as_ref().and_then(|routing| endpoint.uplinks.get(routing.in_use()?));
             let silence = now.since(client.header_at().max(endpoint.started));
             let delivers =

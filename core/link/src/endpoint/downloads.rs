@@ -9,6 +9,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 
 use super::{Endpoint, Linked};
+use crate::config::Part;
 use crate::connection::admit::ConnectionId;
 use crate::connection::download::{Chunk, Range};
 use crate::connection::frame::Frame;
@@ -71,7 +72,8 @@ impl Downloads {
 }
 
 impl<H: Host> Endpoint<H> {
-    /// Requests a chunk from the aggregator or relay in use. It waits for as long as none is linked.
+    /// Requests a chunk from the aggregator or relay in use. It waits for as long as none is linked,
+    /// unless this is a reader with a link to a server.
     pub fn download(&mut self, driver: &dyn Peers<H>, range: Range, reply: oneshot::Sender<Downloaded>) {
         self.downloads.waiting.push_back(Request { range, peer: None, reply });
         self.advance_downloads(driver);
@@ -145,10 +147,19 @@ impl<H: Host> Endpoint<H> {
                     let Some(chunk) = self.await_offer(id, now) else { return };
                     self.downloads.finish(now, chunk);
                 }
-                None if peer.is_some() => self.downloads.finish(now, Chunk::Unavailable),
+                None if peer.is_some() || self.lacks_aggregator(now) => {
+                    self.downloads.finish(now, Chunk::Unavailable)
+                }
                 None => return,
             }
         }
+    }
+
+    /// Whether a reader that has no aggregator is online. A member instead waits, because it cannot tell.
+    fn lacks_aggregator(&self, now: Time) -> bool {
+        matches!(self.config.part, Part::Reader(_))
+            && now.since(self.started) >= OFFER_WAIT
+            && self.links.peers(Role::Server).next().is_some()
     }
 
     /// The result of a request on a link that has brought no offer, or `None` while one may still come.

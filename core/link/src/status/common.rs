@@ -32,6 +32,8 @@ pub struct CommonView {
     pub is_resuming: bool,
     /// How much older than it seems the last round may be, because this node was frozen or suspended.
     pub hidden_round_age: Duration,
+    /// See [`Config::is_test`](crate::config::Config::is_test).
+    pub is_test: bool,
     /// This node's attestation results for itself, then for servers.
     pub evidence: Vec<(PeerId, Result<Clearance, Rejection>)>,
     /// The peers that reject this node's attestation evidence.

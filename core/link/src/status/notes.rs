@@ -5,17 +5,16 @@ use std::collections::BTreeSet;
 use zipnet_core::committee::BARRED_ROUNDS;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, FOLD_DEADLINE, MAX_ABSENT};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, FOLD_DEADLINE, MAX_ABSENT, TEST_SWITCH};
 
 use super::Diagnostic;
 use super::aggregator::AggregatorView;
 use super::cause::text::decline_hint;
-use super::client::{ClientView, Floors};
+use super::client::ClientView;
 use super::node_view::NodeView;
 use super::reader::ReaderView;
 use super::server::{AggregatorChoice, Exclusions, ServerView};
 use crate::committee::members::ServerState;
-use crate::config::Warning;
 use crate::connection::frame::Shortage;
 use crate::connection::offer::OfferView;
 
@@ -26,6 +25,10 @@ pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
     let warnings = view.common().warnings.iter();
     let mut notes =
         Notes(warnings.map(|warning| Diagnostic::new("warning", &[], warning.as_str())).collect());
+    if view.common().is_test {
+        let text = format!("{TEST_SWITCH} is set, so this node does not protect authors or readers");
+        notes.add("test-mode", &[], text);
+    }
     match view {
         NodeView::Server(view) => of_server(view, &mut notes),
         NodeView::Aggregator(view) => of_aggregator(view, &mut notes),
@@ -321,10 +324,6 @@ fn of_client(view: &ClientView, notes: &mut Notes) {
     } else if view.routing.is_some() {
         notes.add("no-relay", &[], "no relay is usable, so this client dials the aggregator".to_owned());
     }
-    if view.is_unpinned {
-        notes.add("no-pins", &[], Warning::NoPins.to_string());
-    }
-    notes.0.extend(no_participant_floor(view.floors));
 }
 
 fn of_reader(view: &ReaderView, notes: &mut Notes) {
@@ -350,15 +349,6 @@ fn of_reader(view: &ReaderView, notes: &mut Notes) {
         }
     }
     notes.0.extend(start_ahead_of_log(view.behind_start));
-}
-
-/// The note for a client whose rounds may have one participant. The client also logs it, so it must not depend on
-/// whether the client has a message.
-pub(crate) fn no_participant_floor(floors: Option<Floors>) -> Option<Diagnostic> {
-    let text = "the servers allow rounds with one participant, which reveal the author: set \
-         ZIPNET_MIN_PARTICIPANTS on this client to keep its messages out of them";
-    let is_unsafe = floors.is_some_and(|floors| floors.own.max(floors.round) < 2);
-    is_unsafe.then(|| Diagnostic::new("no-participant-floor", &[], text))
 }
 
 /// The note for a reader whose first round is two or more rounds ahead of the log. The reader also logs it.

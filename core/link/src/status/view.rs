@@ -71,6 +71,8 @@ pub struct View {
     pub is_resuming: bool,
     /// How much older than it seems the last round may be, because this node was frozen or suspended.
     pub hidden_round_age: Duration,
+    /// See [`Config::is_test`](crate::config::Config::is_test).
+    pub is_test: bool,
     /// The peers whose operators have applied another description.
     pub offers: OfferView,
     /// See [`CommonView::path`](super::CommonView::path).
@@ -262,6 +264,7 @@ impl View {
             aggregator_just_linked: false,
             is_resuming: false,
             hidden_round_age: Duration::ZERO,
+            is_test: false,
             offers: OfferView::default(),
             path: None,
             configured: None,

@@ -61,12 +61,6 @@ pub(super) async fn run(
             "ZIPNET_AUDIT_LOG={folder} cannot be written: {reason}; the node would run without an audit log"
         ));
     }
-    // A running client does not log this, because that would show that it writes.
-    if matches!(&config.part, Part::Client(part) if part.message.is_some()) {
-        warn(
-            "ZIPNET_MESSAGE is published in this client's first round, which identifies its author: use zipnet publish",
-        );
-    }
     terminal::to_stdout(&format!("ok: {me}@{address} with its state in {}\n", path.display()));
     Ok(())
 }

@@ -115,7 +115,7 @@ async fn read_old(config: Config, archives: &[&Path]) -> (Vec<String>, String) {
     let (mut reader, mut items) =
         (Reader::connect(config.archive_wait(Duration::from_secs(1))).await.unwrap(), Vec::new());
     loop {
-        match next(&mut reader).await {
+        match next(&mut reader).await.or_else(with_provisional) {
             Ok(broadcast) if broadcast.log == OLD => items.extend(texts(&broadcast)),
             Err(Doubt::Missing { log: OLD, from, oldest }) => items.push(format!("gap {from} {oldest}")),
             Ok(_) | Err(Doubt::Missing { .. }) => break,
@@ -168,7 +168,9 @@ async fn a_reader_that_was_away_for_5000_rounds_and_a_new_log_gets_every_message
     publish("live").await;
     let (mut said, mut last) = (Vec::new(), (OLD, old[9].digest));
     while said.last().is_none_or(|text| text != "live") {
-        let broadcast = next(&mut reader).await.expect("nothing to doubt");
+        let broadcast = next(&mut reader).await;
+        assert!(broadcast.iter().all(|it| it.confirmed));
+        let broadcast = broadcast.or_else(with_provisional).expect("nothing else to doubt");
         if broadcast.log == OLD {
             assert_eq!(broadcast.confirmed, broadcast.round > Round(2000), "only the pinned servers confirm");
         }
@@ -350,4 +352,12 @@ fn an_archive_of_format_1_is_read() {
         digests,
         Vec::from_iter(history(1023..=1025, "real", &[key(9)]).iter().map(|entry| entry.digest))
     );
+}
+
+#[expect(clippy::result_large_err, reason = "it is an item of a reader")]
+fn with_provisional(doubt: Doubt) -> Result<Broadcast, Doubt> {
+    match doubt {
+        Doubt::Unconfirmed { broadcast, .. } => Ok(*broadcast),
+        doubt => Err(doubt),
+    }
 }

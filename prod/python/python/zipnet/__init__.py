@@ -30,6 +30,7 @@ from ._values import (
     Position,
     Refused,
     Status,
+    Unconfirmed,
     Verdict,
 )
 
@@ -61,6 +62,7 @@ __all__ = [
     "StartupError",
     "Status",
     "StoppedError",
+    "Unconfirmed",
     "Verdict",
     "ZipnetError",
 ]

@@ -157,6 +157,13 @@ class Refused(Doubt):
 
 
 @dataclass(frozen=True)
+class Unconfirmed(Doubt):
+    """Only a majority has signed `broadcast`, so it may be forged. It comes again if all sign."""
+
+    broadcast: Broadcast
+
+
+@dataclass(frozen=True)
 class Behind(Doubt):
     """The program read too slowly, and `lost` items were dropped."""
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Digest;
-use zipnet_facts::pasted;
+use zipnet_facts::{ExitCode, pasted};
 use zipnet_node::config::parse_peer;
 use zipnet_node::descriptor::{Descriptor, parse_statement};
 
@@ -16,11 +16,15 @@ use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::rules::words::mismatch_advice;
 use crate::{flags, terminal};
 
+const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for its\n\
+                                  fingerprint, over another channel, and pass that with --fingerprint.\n\
+                                  To see only what a file says, use zipnet descriptor show.";
+
 pub(super) fn command() -> Command {
     Command::new("verify")
         .about(
-            "Check that a descriptor and any statements given with it are valid, and that enough operators \
-             name servers; works offline",
+            "Check that a descriptor has a trusted fingerprint, that any statements given with it are valid, and that \
+             enough operators name servers; works offline",
         )
         .after_help(
             "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid or missing value.",
@@ -79,8 +83,10 @@ pub(in crate::tool) fn check_fingerprint(
 pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let path = required_path(matches, "descriptor");
     let mut descriptor = read(path, Descriptor::parse)?;
-    let expected = matches.get_one::<Digest>("fingerprint");
-    check_fingerprint(&descriptor, path, expected)?;
+    let Some(expected) = matches.get_one::<Digest>("fingerprint") else {
+        return Err(CliError::from(NOTHING_TO_COMPARE).with_code(ExitCode::Usage.number()));
+    };
+    check_fingerprint(&descriptor, path, Some(expected))?;
     let mut lines =
         vec![format!("{}: valid descriptor of {}", path.display(), descriptor.operators.instance().name())];
     for path in matches.get_many::<PathBuf>("statement").into_iter().flatten() {
@@ -104,11 +110,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         descriptor.operators.pins(&BTreeSet::new()).servers.iter().map(|server| format!("pin: {server}")),
     );
     terminal::to_stdout(&format!("{}\n", lines.join("\n")));
-    if expected.is_none() {
-        terminal::to_stderr(
-            "note: anyone can create a valid descriptor; compare the fingerprint with an operator's",
-        );
-    } else if least.is_none() {
+    if least.is_none() {
         terminal::to_stderr("note: an outdated copy has the same fingerprint; --sequences detects it");
     }
     Ok(0)

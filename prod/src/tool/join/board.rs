@@ -24,6 +24,10 @@ use crate::tool::deployment::rules::request::member_request;
 use crate::tool::descriptor::show::sequences;
 use crate::tool::invisible::displayed;
 
+/// For how many seconds a finished message is known as the member's own.
+const OWN_S: u64 = 300;
+/// The same for a member who stores nothing, and must still be able to read the outcome.
+const OWN_UNSTORED_S: u64 = 60;
 const WARNINGS_MAX: usize = 8;
 /// For how many seconds after the start the lack of a link is normal.
 const CONNECTING_S: u64 = 10;
@@ -51,7 +55,7 @@ impl Membership {
             fingerprint: descriptor.fingerprint().to_string(),
             sequences: sequences(descriptor),
             request: member_request(instance, member),
-            floor: descriptor.min_participants,
+            floor: descriptor.min_participants.max(2),
             message_bytes_max,
         }
     }
@@ -97,8 +101,6 @@ pub(super) struct Board {
     /// The first contradiction between signed records. It stays, however many entries follow.
     contradiction: Option<String>,
     warnings: VecDeque<String>,
-    /// Why the page accepts no message, while the descriptor's fingerprint is not confirmed.
-    pub(super) hold: Option<String>,
     pub(super) conversation: Conversation,
     pub(super) outbox: Outbox,
 }
@@ -123,7 +125,6 @@ impl Board {
             bytes_left: None,
             contradiction: None,
             warnings: VecDeque::new(),
-            hold: None,
             conversation: Conversation::new(displayed),
             outbox: Outbox::default(),
         }
@@ -149,7 +150,7 @@ impl Board {
         let progress = self.catching_up(now).map(|bytes| {
             wording::progress(self.conversation.reached(), newest.map(|it| it.round), bytes, self.bytes_left)
         });
-        let mut snapshot = json!({
+        json!({
             "membership": self.membership,
             "phase": phase.name(),
             "title": phase.title(),
@@ -171,22 +172,20 @@ impl Board {
             "ahead": Vec::from_iter(self.conversation.ahead().entries()),
             "message_count": self.conversation.message_count(),
             "own": self.outbox.listed,
-        });
+        })
+    }
 
-        if let Some(explanation) = &self.hold {
-            snapshot["phase"] = json!("needs-fingerprint");
-            snapshot["title"] = json!(wording::NEEDS_FINGERPRINT);
-            snapshot["alerts"] = json!([explanation]);
-            snapshot["shows_request"] = json!(false);
-            snapshot["membership"]["fingerprint"] = json!("not confirmed");
-        }
-        snapshot
+    /// Forgets the member's finished messages after a few minutes, or sooner if the group's are kept for less.
+    pub(super) fn forget_own(&mut self, now: Moment) {
+        let kept_s = self.period.length.as_secs();
+        self.outbox.forget(now, if kept_s == 0 { OWN_UNSTORED_S } else { kept_s.min(OWN_S) });
     }
 
     fn warnings(&self, now: u64) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.save_failure.as_deref().map(wording::not_saved));
         warnings.extend(self.conversation.calendar_warning().map(str::to_owned));
         warnings.extend(wording::default_period(self.period, now));
+        warnings.extend(self.outbox.has_lost_text.then(|| wording::FORGOTTEN.to_owned()));
         warnings.extend(self.other_period.as_ref().map(|note| format!("Do not write now: {note}.")));
         warnings
     }

@@ -1,11 +1,12 @@
-//! A member accepts another descriptor only by naming its fingerprint, and is shown what changes.
+//! A member accepts a descriptor only by naming its fingerprint, and is shown what changes from the last one.
 
 use std::path::Path;
 
 use zipnet::Digest;
+use zipnet_facts::ExitCode;
 use zipnet_node::descriptor::Descriptor;
 
-use super::{folder, say};
+use super::{folder, say, upgrade};
 use crate::error::CliError;
 use crate::terminal;
 use crate::tool::descriptor::comparison::differences;
@@ -16,13 +17,24 @@ use crate::tool::descriptor::verify::check_fingerprint;
 const IN_USE: &str = "You have already joined with it, and it may be forged or outdated.\n\
                       Stop zipnet join or its service until the fingerprints match.";
 
-/// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with.
+/// It omits the fingerprint, which the member must not take from the file.
+const FIRST: &str = "anyone can make a descriptor, and its maker could identify your messages.\n\
+                     Ask an operator whom you trust for its fingerprint, over another channel\n\
+                     than the file's, and repeat this command with --fingerprint.";
+
+/// Refuses a descriptor that is unusable, or is not the one that the member expects or has joined with. `is_own` is false
+/// for a folder that may have come with the descriptor, whose copy is no consent.
 pub(super) fn check(
     new: &Descriptor,
     source: &Path,
-    folder: &Path,
+    (folder, is_own): (&Path, bool),
     expected: Option<&Digest>,
 ) -> Result<(), CliError> {
+    let has_consented = is_own && super::owns(folder) && !upgrade::is_unconfirmed(folder);
+    if !has_consented && expected.is_none() {
+        return Err(CliError::from(FIRST).with_code(ExitCode::Usage.number()));
+    }
+
     // A fingerprint also replaces a damaged copy.
     let old = folder::joined_with(folder).or_else(|error| expected.map(|_| None).ok_or(error))?;
     let is_in_use = old.as_ref().is_some_and(|old| old.fingerprint() == new.fingerprint());

@@ -8,7 +8,6 @@ use zipnet::PeerId;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
-use super::confirmation::Unconfirmed;
 use super::upgrade;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor;
@@ -65,14 +64,7 @@ impl MemberFolder {
     }
 
     /// A copy with another fingerprint is set aside, because it may be the only one that confirms earlier records.
-    pub(super) fn keep(
-        &self,
-        descriptor: &Descriptor,
-        unconfirmed: Option<&Unconfirmed>,
-    ) -> Result<(), CliError> {
-        if let Some(unconfirmed) = unconfirmed {
-            unconfirmed.store()?;
-        }
+    pub(super) fn keep(&self, descriptor: &Descriptor) -> Result<(), CliError> {
         if let Ok(Some(old)) = joined_with(self.path()) {
             if old.fingerprint() == descriptor.fingerprint() {
                 // The old copy records the same consent, so a full disk need not stop the member.
@@ -141,6 +133,11 @@ pub(super) fn has_run(folder: &Path) -> bool {
 /// A folder that has lost its secret counts, so that its member is told to restore it.
 pub(super) fn has_identity(folder: &Path) -> bool {
     [SECRET, REQUEST].iter().any(|name| folder.join(name).symlink_metadata().is_ok())
+}
+
+/// Whether the member has asked to join, and has no descriptor yet.
+pub(super) fn is_request(folder: &Path) -> bool {
+    has_identity(folder) && !folder.join(descriptor::FILE).exists()
 }
 
 pub(super) fn read_identity(folder: &Path) -> Result<(String, PeerId), CliError> {

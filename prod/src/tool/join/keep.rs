@@ -7,11 +7,35 @@ use std::time::Duration;
 use zipnet_transport::system::wall_clock;
 
 use super::board::wording;
-use super::folder::MemberFolder;
+use super::folder::{self, MemberFolder};
 use super::period::Period;
 use super::upgrade::{self, upgrade};
-use super::{DISCARDS, memory, say, warn};
+use super::{DISCARDS, memberships, memory, say, warn};
 use crate::error::{CliError, Context as _, bail};
+
+/// The period that a command is to store: that of its flag, or for a new membership the shortest of the others.
+///
+/// # Errors
+/// If it has no flag, and the stored period is unreadable.
+pub(super) fn chosen(
+    path: &Path,
+    given: Option<Duration>,
+    environment: &BTreeMap<String, String>,
+) -> Result<Option<Duration>, CliError> {
+    if given.is_some() || Period::stored(path).is_some() {
+        return Ok(given);
+    }
+    let file = Period::file(path);
+    if file.exists() {
+        let text = format!("{} has no clear duration: pass --keep once, such as --keep 90d", file.display());
+        return Err(CliError::config([text]));
+    }
+    if folder::has_run(path) {
+        return Ok(None);
+    }
+    let others = memberships::all(environment).into_iter().filter_map(|other| Period::stored(&other.folder));
+    Ok(others.map(|period| period.length).min())
+}
 
 /// The period of a program that starts with this folder. `given` is that of the flag.
 pub(super) fn at_start(path: &Path, given: Option<Duration>) -> Period {

@@ -1,4 +1,4 @@
-//! Lists a user's memberships in all instances, so that the name in a descriptor cannot hide any.
+//! Lists a user's memberships in all instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};

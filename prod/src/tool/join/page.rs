@@ -101,7 +101,7 @@ impl Page {
             .route("/page.css", file("text/css; charset=utf-8", include_str!("page/page.css")))
             .route("/page.js", file("text/javascript; charset=utf-8", include_str!("page/page.js")))
             .route("/api/state/{from}", get(state))
-            .route("/api/own", post(send).delete(clear))
+            .route("/api/own", post(send))
             .route("/api/own/{id}", delete(withdraw))
             .layer(from_fn_with_state(self.access, guard))
             .with_state(Served { board, actions });
@@ -159,9 +159,6 @@ async fn send(
     let bytes_max = served.board.lock().message_bytes_max() + HIDDEN_BYTES_MAX;
     let bytes = to_bytes(body, bytes_max).await.map_err(|_| Refusal::TooLong)?;
     let draft = String::from_utf8(bytes.into()).map_err(|_| Refusal::Empty)?;
-    if served.board.lock().hold.is_some() {
-        return Err(Refusal::NeedsFingerprint);
-    }
     if !served.board.lock().has_connected() {
         return Err(Refusal::Connecting);
     }
@@ -180,16 +177,10 @@ async fn withdraw(State(served): State<Served>, Path(id): Path<u64>) -> Result<S
     Ok(StatusCode::ACCEPTED)
 }
 
-async fn clear(State(served): State<Served>) -> StatusCode {
-    served.board.lock().outbox.clear();
-    StatusCode::NO_CONTENT
-}
-
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
         let (status, header) = match self {
             Self::Empty => (StatusCode::BAD_REQUEST, None),
-            Self::NeedsFingerprint => (StatusCode::FORBIDDEN, None),
             Self::TooLong => (StatusCode::PAYLOAD_TOO_LARGE, None),
             Self::TooMany | Self::Connecting | Self::Stopping => (StatusCode::SERVICE_UNAVAILABLE, None),
             Self::NeedsConsent { earlier, .. } => (StatusCode::CONFLICT, Some([(CONSENT, earlier)])),

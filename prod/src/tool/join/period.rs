@@ -2,10 +2,10 @@
 
 use std::fs::OpenOptions;
 use std::io::{self, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zipnet_facts::duration::{canonical, parse_lenient};
+use zipnet_facts::duration::{canonical, parse};
 use zipnet_link::host::is_disk_full;
 
 use super::{folder, memory};
@@ -29,7 +29,7 @@ impl Period {
         Self { length, applies_from: None }
     }
 
-    /// For a folder whose period is missing or damaged. Nothing is deleted without notice, or newly stored.
+    /// For a folder whose period is missing. Nothing is deleted without notice, or newly stored.
     pub(super) fn assumed(folder: &Path, today: u64) -> Self {
         if folder.join(memory::FILE).exists() {
             Self { length: DEFAULT, applies_from: Some(today.saturating_add(NOTICE_S)) }
@@ -40,11 +40,15 @@ impl Period {
         }
     }
 
-    /// `None` if the file is absent or damaged.
+    pub(super) fn file(folder: &Path) -> PathBuf {
+        folder.join(FILE)
+    }
+
+    /// `None` if the file is absent, damaged or ambiguous.
     pub(super) fn stored(folder: &Path) -> Option<Self> {
         let text = files::decode(&zipnet_input::bytes(&folder.join(FILE), zipnet_input::MIB).ok()?);
         let mut lines = text.trim().lines().map(str::trim);
-        let (length, _) = parse_lenient(lines.next()?).ok()?;
+        let length = parse(lines.next()?).ok()?;
         let applies_from = lines.next().map(str::parse).transpose().ok()?;
         Some(Self { length, applies_from })
     }

@@ -1,6 +1,5 @@
 //! Finds the membership that `zipnet join` continues when it is given no descriptor.
-//!
-//! It never chooses among several, because a further one may come from a forged descriptor.
+//! It never chooses among several.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +7,7 @@ use std::path::{Path, PathBuf};
 use zipnet_facts::ExitCode;
 use zipnet_node::descriptor::Descriptor;
 
-use super::confirmation::{is_request, label};
+use super::folder::is_request;
 use super::memberships::{self, KnownMembership};
 use super::options::Options;
 use crate::error::CliError;
@@ -70,7 +69,7 @@ fn no_membership(options: &Options) -> CliError {
 
 /// Names a membership, and says what to type for it.
 fn choice(membership: &KnownMembership, options: &Options) -> String {
-    let name = label(membership);
+    let name = format!("{:?}", membership.instance);
     let folder = &membership.folder;
     if is_request(folder) {
         format!(

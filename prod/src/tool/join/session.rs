@@ -12,7 +12,6 @@ use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Status, War
 use zipnet_transport::system::wall_clock;
 
 use super::board::{Board, Interruption, Membership, Refusal, SharedBoard};
-use super::confirmation::Unconfirmed;
 use super::memory::{Memory, now};
 use super::page::{Action, Page};
 use crate::error::CliError;
@@ -21,14 +20,8 @@ use crate::terminal;
 /// How often the client's status is copied to the board, and new messages are saved. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);
 
-/// What a member's folder has. By default, nothing is kept.
-#[derive(Default)]
-pub(in crate::tool) struct Kept {
-    pub(super) memory: Option<Memory>,
-    pub(super) unconfirmed: Option<Unconfirmed>,
-}
-
 /// Takes part in rounds and serves the page until `stop` completes. A message may wait for `within`.
+/// Without `memory`, nothing is stored.
 ///
 /// # Errors
 /// If the publisher or the reader cannot start, or ends by itself.
@@ -36,17 +29,15 @@ pub(in crate::tool) async fn run(
     page: Page,
     config: Config,
     membership: Membership,
-    kept: Kept,
+    mut memory: Option<Memory>,
     within: Duration,
     stop: impl Future<Output = ()>,
 ) -> Result<(), CliError> {
-    let Kept { mut memory, unconfirmed } = kept;
     let board = SharedBoard::new(Board::new(wall_clock(), membership));
     if let Some(memory) = &mut memory {
         memory.load(now(), &board);
     }
     maintain(&board, &mut memory, false).await;
-    board.lock().hold = unconfirmed.as_ref().map(Unconfirmed::explanation);
 
     let config = config.for_member(&board.lock().conversation);
     let warned = board.clone();
@@ -61,20 +52,10 @@ pub(in crate::tool) async fn run(
         );
         ended
     };
-    let serving =
-        async { tokio::join!(page.serve(board.clone(), actions), await_confirmation(unconfirmed, &board)) };
     tokio::select! {
         ended = member => ended,
-        _ = serving => unreachable!("the page stopped being served"),
+        () = page.serve(board.clone(), actions) => unreachable!("the page stopped being served"),
     }
-}
-
-async fn await_confirmation(unconfirmed: Option<Unconfirmed>, board: &SharedBoard) {
-    let Some(unconfirmed) = unconfirmed else { return };
-    while !unconfirmed.is_confirmed() {
-        tokio::time::sleep(STATUS_PERIOD).await;
-    }
-    board.lock().hold = None;
 }
 
 async fn take_part(
@@ -95,6 +76,7 @@ async fn take_part(
             _ = look.tick() => {
                 let Some(status) = publisher.status().await else { break };
                 show_status(board, &status);
+                board.lock().forget_own(now());
                 let title = board.lock().phase(wall_clock()).title();
                 if std::mem::replace(&mut printed, title) != title {
                     terminal::to_stderr(title);
@@ -121,7 +103,7 @@ async fn take_part(
                 let withdrawal = withdrawers.remove(&id).is_none().then_some(Interruption::Withdrawal);
                 let interruption = by_suspension.then_some(Interruption::Suspension).or(withdrawal);
                 let place = delivery.round.zip(delivery.participants);
-                board.lock().outbox.deliver(id, delivery.outcome, place, interruption);
+                board.lock().outbox.deliver(now(), id, delivery.outcome, place, interruption);
             }
             () = &mut stop => break,
         }
@@ -157,6 +139,7 @@ async fn send(
             SendError::TooLong { .. } => Refusal::TooLong,
             SendError::EndsInZero => Refusal::Empty,
             SendError::QueueFull { .. } => Refusal::TooMany,
+            SendError::NoDescriptor => unreachable!("a member has a descriptor"),
             SendError::Closed => Refusal::Stopping,
         })?;
     let notice = reviewed.notice.clone();

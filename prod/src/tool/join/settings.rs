@@ -54,14 +54,8 @@ impl Settings {
     }
 
     fn load(&self, descriptor: &Descriptor, own: &[(&str, &str)]) -> Result<Config, CliError> {
-        let (recommended, key, text) =
-            (ClientSettings::recommended(), content_key(DESCRIPTOR), descriptor.text());
+        let (key, text) = (content_key(DESCRIPTOR), descriptor.text());
         let mut variables = BTreeMap::from([(DESCRIPTOR, FILE), (key.as_str(), text.as_str())]);
-        for (name, value) in
-            recommended.iter().filter(|(name, _)| descriptor.client_settings.get(name).is_none())
-        {
-            variables.insert(name, value);
-        }
         variables.extend(self.0.iter().map(|(variable, value)| (variable.name, value.as_str())));
         variables.extend(own.iter().copied());
         let variables = variables.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));

@@ -1,6 +1,7 @@
 //! Brings a member's folder from any earlier release to the current version.
 //!
-//! In version 1, the period for which messages stay may be an argument of the member's service instead of a file.
+//! In version 1, the period for which messages stay may be an argument of the member's service instead of a file, and
+//! the folder may have a descriptor whose fingerprint the member has never given.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,16 +18,30 @@ use crate::error::{CliError, Context as _};
 use crate::files;
 use crate::tool::folder_version;
 
+/// In version 1, this file is empty while the member has not given the fingerprint.
+const CONFIRMED: &str = "confirmed-fingerprint";
+
+/// Whether the folder's descriptor is one that the upgrade deletes.
+pub(super) fn is_unconfirmed(folder: &Path) -> bool {
+    folder.join(CONFIRMED).metadata().is_ok_and(|file| file.len() == 0)
+}
+
 /// Whether the folder has an earlier version. Fails for a later one.
 pub(super) fn is_due(folder: &Path) -> Result<bool, CliError> {
     folder_version::is_outdated(MEMBER_FOLDER, folder)
 }
 
-/// Does nothing for a current folder. The version is written last, so an interrupted upgrade is repeated.
+/// The version is written last, so an interrupted upgrade is repeated.
 pub(super) async fn upgrade(
     folder: &MemberFolder,
     environment: &BTreeMap<String, String>,
 ) -> Result<(), CliError> {
+    // Release 0.1.4 may have used the folder since its upgrade.
+    if is_unconfirmed(folder.path()) {
+        for path in [folder.descriptor(), folder.path().join(CONFIRMED)].iter().filter(|it| it.exists()) {
+            std::fs::remove_file(path).path_context("failed to remove", path)?;
+        }
+    }
     if !is_due(folder.path())? {
         return Ok(());
     }

@@ -44,7 +44,7 @@ pub(crate) fn command() -> Command {
                 .help("Folder of the archive; it is created if necessary"),
         )
         .arg(
-            flags::lenient_duration_option("keep")
+            flags::long_duration_option("keep")
                 .help("Delete files that were last written this long ago, such as 30d [default: never]"),
         )
         .arg(

@@ -66,9 +66,9 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
             flags::option("archive", "URL")
                 .action(ArgAction::Append)
                 .value_parser(clap::builder::NonEmptyStringValueParser::new())
-                .help("URL or folder of an archive to fill gaps from, before those of the descriptor, or zipnet:history for the aggregator's; repeatable"),
+                .help("URL or folder of an archive to fill gaps from, before those of the descriptor and the aggregator's history; repeatable"),
         )
-        .arg(flags::lenient_duration_option("archive-wait").help(
+        .arg(flags::long_duration_option("archive-wait").help(
             "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
         ))
         .arg(flags::switch("stop-at-gap").help("Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
@@ -167,6 +167,7 @@ pub(super) async fn connect(config: Config, is_offline: bool) -> Result<Reader, 
             )
             .into()
         }
+        ConnectError::Config(mistakes) => CliError::config(mistakes.to_string().lines()),
         reason => reason.into(),
     })
 }

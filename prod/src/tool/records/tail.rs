@@ -67,6 +67,9 @@ pub(crate) fn command() -> Command {
         .arg(flags::switch("skip-empty").help(
             "Leave out confirmed rounds that have no message and no collision; --count does not count them",
         ))
+        .arg(flags::switch("provisional").help(
+            "Also print the rounds that only a majority of the servers has signed, although they may be forged",
+        ))
         .arg(flags::switch("time").conflicts_with("offline").help(
             "Show when this command read each round, in UTC; a round that is fetched later was broadcast earlier",
         ))
@@ -110,7 +113,8 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
     let limits = Limits { count, stops_at_gap: matches.get_flag("stop-at-gap"), is_offline };
     let filter = Filter::new(matches.get_flag("skip-empty"));
-    let output = Output { style, filter, shows_time: matches.get_flag("time") };
+    let [shows_time, shows_provisional] = ["time", "provisional"].map(|flag| matches.get_flag(flag));
+    let output = Output { style, filter, shows_time, shows_provisional };
     let is_interrupted = tokio::select! {
         outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
         () = over => match count {
@@ -140,6 +144,7 @@ struct Output {
     style: Style,
     filter: Filter,
     shows_time: bool,
+    shows_provisional: bool,
 }
 
 /// What ends the output, besides time and signals.
@@ -161,7 +166,7 @@ struct Folders<'a> {
 /// Prints rounds until a limit is reached. A slow consumer may block this for any time.
 async fn follow(
     reader: &mut Reader,
-    Output { style, mut filter, shows_time }: Output,
+    Output { style, mut filter, shows_time, shows_provisional }: Output,
     folders: Folders<'_>,
     bookmark: &mut Bookmark,
     Limits { count, stops_at_gap, is_offline }: Limits,
@@ -174,6 +179,9 @@ async fn follow(
             reason = bookmark.keep_saving() => return Err(reason),
         };
         let item = match (item, count) {
+            (Some(Err(Doubt::Unconfirmed { broadcast, decoding })), _) if shows_provisional => {
+                Ok((*broadcast, decoding))
+            }
             (Some(item), _) => item,
             (None, _) if !is_offline => bail!("the reader stopped unexpectedly"),
             (None, _) if reader.is_behind() => {
@@ -318,9 +326,11 @@ impl Tally {
     }
 
     /// Before the first round, a gap only says where reading begins. So does a missing pin, because nodes still offer
-    /// rounds from before a pinned server joined.
+    /// rounds from before a pinned server joined. A record lacks a signature whenever a server crashes at the wrong time.
     fn is_failure(&self, doubt: &Doubt) -> bool {
-        !(matches!(doubt, Doubt::Missing { .. }) || lacks_pin(doubt)) || self.rounds > 0 || self.has_start
+        let is_at_start = self.rounds == 0 && !self.has_start;
+        let may_begin = matches!(doubt, Doubt::Missing { .. }) || lacks_pin(doubt);
+        !(matches!(doubt, Doubt::Unconfirmed { .. }) || may_begin && is_at_start)
     }
 
     fn weight(&self, doubt: &Doubt) -> &'static str {
@@ -440,7 +450,7 @@ mod tests {
             (&json!(7), &json!(1), &json!(true))
         );
         assert_eq!(value["slots"][0], json!({ "slot": 0, "text": "hello" }));
-        assert_eq!(value["slots"][1], json!({ "slot": 1, "hex": format!("1b{}", "00".repeat(11)) }));
+        assert_eq!(value["slots"][1], json!({ "slot": 1, "text": "\u{1b}" }));
     }
 
     #[test]
@@ -462,7 +472,7 @@ mod tests {
             value["slots"],
             json!([
                 { "slot": 0, "text": "hello" },
-                { "slot": 1, "hex": "68656c6c6f00" },
+                { "slot": 1, "text": "hello\0" },
                 { "slot": 2, "text": "" },
                 { "slot": 3, "hex": "ff00" },
             ])

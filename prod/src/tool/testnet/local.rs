@@ -6,19 +6,20 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
-use zipnet::{Config, NodeSecret, PeerAddress, Reader, Round};
+use zipnet::{Config, Doubt, NodeSecret, PeerAddress, Reader, Round};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
-use zipnet_facts::deployment::MESSAGES_PER_DAY;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_facts::deployment::{self, MESSAGES_PER_DAY};
+use zipnet_facts::duration::canonical;
+use zipnet_facts::variable::{ROUND_PERIOD, SEND_DELAY};
+use zipnet_node::descriptor::{ClientSettings, Descriptor};
 
 use self::demo::Demo;
 use super::processes::{Network, Node, bin_dir, keep};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::join::Membership;
 use crate::tool::join::page::Page;
-use crate::tool::join::session::Kept;
 use crate::tool::records::tail::style::Style;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
@@ -40,7 +41,7 @@ pub(crate) fn command() -> Command {
              as separate processes",
         )
         .arg(count("servers", "3", "Number of servers"))
-        .arg(count("clients", "4", "Number of clients; each publishes a message in every round"))
+        .arg(count("clients", "4", "Number of clients; each publishes one message after another"))
         .arg(flags::switch("page").help(
             "Add a client with the page of zipnet join, and publish only one demo message",
         ))
@@ -51,6 +52,11 @@ pub(crate) fn command() -> Command {
                 .help("Stop after this many rounds"),
         )
         .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
+        .arg(
+            flags::option("send-delay", "N")
+                .default_value(deployment::SEND_DELAY)
+                .help("Mean number of rounds that a message waits, at random"),
+        )
         .args(parameters::deployment_arguments())
         .arg(bin_dir())
         .arg(keep().help(
@@ -67,13 +73,15 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let period: Duration = *matches.get_one("period").expect("it has a default");
     let messages_per_day = clients as u64 * u64::from(MESSAGES_PER_DAY);
     let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
+    let mut settings = ClientSettings::recommended();
+    settings.set(ROUND_PERIOD, &canonical(period))?;
+    settings.set(SEND_DELAY, matches.get_one::<String>("send-delay").expect("it has a default"))?;
     let demo = Demo { period, is_silent: matches.get_flag("silent"), has_page: matches.get_flag("page") };
     let asked = signals::termination()?;
 
     let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
     let time = format!("{}ms", period.as_millis());
     network.servers = vec![
-        ("ZIPNET_ROUND_PERIOD", time.clone()),
         ("ZIPNET_MIN_PARTICIPANTS", clients.min(2).to_string()),
         ("ZIPNET_FIRST_VOTERS", servers.min(3).to_string()),
     ];
@@ -85,7 +93,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let mut nodes = Vec::new();
     let outcome = tokio::select! {
-        outcome = run_network(&mut network, &mut nodes, (servers, clients), params, demo, rounds) => outcome,
+        outcome = run_network(&mut network, &mut nodes, (servers, clients), (params, settings), demo, rounds) => outcome,
         () = asked => Ok(0),
         () = terminal::cut_off() => Ok(0),
     };
@@ -98,11 +106,11 @@ async fn run_network(
     network: &mut Network,
     nodes: &mut Vec<Node>,
     (servers, clients): (usize, usize),
-    params: RoundParams,
+    (params, settings): (RoundParams, ClientSettings),
     demo: Demo,
     rounds: Option<u64>,
 ) -> Outcome {
-    let path = start(network, nodes, servers, clients, params).await?;
+    let path = start(network, nodes, servers, clients, (params, settings)).await?;
     terminal::to_stderr("every node is up. Ctrl-C stops them all");
     if !demo.is_silent && !demo.has_page {
         terminal::to_stderr("client-1 publishes alone first, and then each client does in every round");
@@ -145,15 +153,7 @@ async fn serve_page(config: Config, descriptor: &Path, folder: &Path) -> Result<
     let page = Page::bind(0).await?;
     join::show_page(&page.address());
     let config = config.secret(secret).state_dir(folder);
-    join::session::run(
-        page,
-        config,
-        membership,
-        Kept::default(),
-        Duration::from_secs(600),
-        std::future::pending(),
-    )
-    .await
+    join::session::run(page, config, membership, None, Duration::from_secs(600), std::future::pending()).await
 }
 
 /// Starts every node, and returns the path of the descriptor.
@@ -165,14 +165,14 @@ async fn start(
     nodes: &mut Vec<Node>,
     servers: usize,
     clients: usize,
-    params: RoundParams,
+    (params, settings): (RoundParams, ClientSettings),
 ) -> Result<PathBuf, CliError> {
     let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
     let key = identity(&fresh_secret()).expect("a fresh secret has 64 hexadecimal digits");
     let write = |path: &Path, declaration: &Declaration| {
         let floor = if clients > 1 { 2 } else { 1 };
-        let text =
-            descriptor::with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?.text();
+        let bare = descriptor::with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?;
+        let text = Descriptor { client_settings: settings.clone(), ..bare }.text();
         files::replace(path, text.as_bytes()).path_context("failed to write", path)?;
         Ok::<_, CliError>(("ZIPNET_DESCRIPTOR", path.display().to_string()))
     };
@@ -242,6 +242,7 @@ async fn watch(
             }
             item = reader.next_with_decoding() => match item {
                 None => bail!("the reader stopped unexpectedly"),
+                Some(Err(Doubt::Unconfirmed { .. })) => {}
                 Some(Err(doubt)) => return Err(doubt.into()),
                 Some(Ok((broadcast, decoding))) => {
                     let is_empty = broadcast.messages.is_empty() && broadcast.garbled == 0;
@@ -254,8 +255,7 @@ async fn watch(
                     if !(has_page && is_empty) {
                         terminal::raw_to_stdout_async(Style::Human.render(&broadcast, decoding)).await;
                     }
-                    // A provisional round is delivered again when it is confirmed.
-                    seen += u64::from(broadcast.confirmed);
+                    seen += 1;
                     if rounds.is_some_and(|rounds| seen >= rounds) {
                         return Ok(0);
                     }

@@ -15,6 +15,8 @@ use tokio::sync::mpsc;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::{Account, Fact};
 
+use zipnet_facts::variable::TEST_SWITCH;
+
 use crate::core_dumps::DUMPABLE;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::secret::{fresh_secret, identity};
@@ -172,6 +174,8 @@ impl Network {
             ("ZIPNET_FORMAT", "json".to_owned()),
             ("RUST_LOG", self.log.to_owned()),
             (DUMPABLE, self.is_dumpable.to_string()),
+            // The servers list no clients, so that any can join.
+            (TEST_SWITCH, "true".to_owned()),
         ]);
         match role {
             "server" => {

@@ -97,7 +97,7 @@ fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
     for (old, new, cause) in [
         ("PARTICIPANTS=3", "PARTICIPANTS=2", "lowers ZIPNET_MIN_PARTICIPANTS from 3 to 2"),
         ("ABSENT=20%", "ABSENT=34%", "raises ZIPNET_MAX_ABSENT from 20% to 34%"),
-        ("ZIPNET_ALLOWED_SERVERS", "#", "drops ZIPNET_ALLOWED_SERVERS"),
+        ("ZIPNET_MAX_ABSENT", "#", "drops ZIPNET_MAX_ABSENT"),
     ] {
         folder.edit("server-1/node.env", |text| text.replace(old, new));
         let before = folder.contents();

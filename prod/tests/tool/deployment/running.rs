@@ -81,14 +81,12 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     folder.edit("server-4/node.env", |text| {
         text.replace("ZIPNET_ALLOWED", "#").replace("ZIPNET_MAX_ABSENT", "#")
     });
-    let _successor = start(&folder.path, "server-4", &[]);
+    let _successor = start(&folder.path, "server-4", &[("DANGER_ZIPNET_TEST", "true")]);
     let published = folder.ok("deployment publish ./");
     published.assert_stderr("refreshed").assert_stderr("signed your history");
     published.assert_stdout("zipnet leave --wait --state-dir server-3/state");
     nodes[..2].iter().for_each(|client| wait_accepted(client, "2"));
-    folder
-        .ok("descriptor verify ./descriptor.json")
-        .assert_stdout(&format!("pin: {}", folder.id("server-4")));
+    folder.ok("descriptor show ./descriptor.json").assert_stdout(&folder.id("server-4"));
     let notes = ["ZIPNET_ALLOWED_SERVERS is set on", "ZIPNET_ALLOWED_CLIENTS is set on"];
     until_fits(
         "a note about each list",

@@ -72,6 +72,6 @@ fn a_misplaced_field_of_the_descriptor_warns() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 3"));
     folder.edit("descriptor.json", |text| text.replace("\"row_bytes", "\"min_servers\": 3, \"row_bytes"));
     folder.edit("deployment.toml", |text| text.replace("row_bytes", "min_operators = 1, row_bytes"));
-    folder.ok("descriptor verify ./descriptor.json").assert_stderr("`min_servers` inside `parameters`");
+    folder.ok("descriptor show ./descriptor.json").assert_stderr("`min_servers` inside `parameters`");
     folder.ok("deployment check ./").assert_stdout("`min_servers`").assert_stdout("`min_operators`");
 }

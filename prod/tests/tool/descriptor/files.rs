@@ -28,6 +28,12 @@ fn operator() -> (TempDir, Operator) {
     (scratch, operator)
 }
 
+/// The command with these arguments, and the fingerprint of the first.
+fn verify(operator: &Operator, arguments: &str) -> String {
+    let shown = operator.ok(&format!("show {} --format json", arguments.split(' ').next().unwrap())).json();
+    format!("verify {arguments} --fingerprint {}", shown["fingerprint"].as_str().unwrap())
+}
+
 #[test]
 fn a_statement_follows_from_the_previous_one() {
     let (_scratch, operator) = operator();
@@ -61,7 +67,8 @@ fn a_statement_follows_from_the_previous_one() {
 
     operator.ok(&format!("sign --key ./key --resign --remove {log} --to ./4")).assert_stderr("- ended log");
     operator.ok("show ./4").assert_stdout("this operator has resigned");
-    operator.fails("verify ./descriptor ./4", "too many operators have resigned");
+    operator.run("verify ./descriptor").assert_code(2).assert_stderr("pass that with --fingerprint");
+    operator.fails(&verify(&operator, "./descriptor ./4"), "too many operators have resigned");
     operator.fails("sign --key ./key", "pass --servers, or --resign");
 }
 
@@ -156,10 +163,12 @@ fn an_older_statement_neither_passes_for_nor_replaces_a_newer_one() {
     // A list as a node accepts it.
     operator.ok(&format!("sign --key ./key --servers {},,{}, --to ./2", peer("22"), peer("33")));
     operator.ok("create ./2 --refresh ./descriptor --to ./refreshed").assert_stderr("sequences: 2\n");
-    operator.ok("verify ./refreshed --sequences 2").assert_stdout(&format!("pin: {}", "22".repeat(32)));
-    operator.ok("verify ./refreshed --sequences 1");
-    operator.fails("verify ./descriptor --sequences 2", "it has statement 1 of operator");
-    operator.fails("verify ./descriptor --sequences 1.1", "one number for each");
+    operator
+        .ok(&verify(&operator, "./refreshed --sequences 2"))
+        .assert_stdout(&format!("pin: {}", "22".repeat(32)));
+    operator.ok(&verify(&operator, "./refreshed --sequences 1"));
+    operator.fails(&verify(&operator, "./descriptor --sequences 2"), "it has statement 1 of operator");
+    operator.fails(&verify(&operator, "./descriptor --sequences 1.1"), "one number for each");
 
     fs::remove_file(operator.path("key.last")).unwrap();
     operator
@@ -198,7 +207,9 @@ fn version_1_of_descriptors_and_statements_opens() {
 #[test]
 fn version_2_of_descriptors_opens() {
     let fixtures = Operator(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures"));
-    fixtures.ok("verify ./descriptor-2.json ./statement-1.json").assert_stdout("valid statement 2");
+    fixtures
+        .ok(&verify(&fixtures, "./descriptor-2.json ./statement-1.json"))
+        .assert_stdout("valid statement 2");
     fixtures
         .ok("show ./descriptor-2.json")
         .assert_stdout("coded: 64-byte rows, messages of up to 10240 bytes");

@@ -53,6 +53,7 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let mut expected = Expected::default();
     expected.undecided.extend(["warning", "list-missing", "members-missing"]);
     expected.undecided.extend(OF_OFFERS);
+    expected.note("test-mode", own.is_test);
     let may_differ = |described| {
         reading.cluster.has_had_byzantine_node()
             || reading.all.finished.periods.iter().any(|it| *it != described)
@@ -128,9 +129,6 @@ fn of_client(Reading { view, own, .. }: &Reading<'_>, part: &ClientPart, expecte
         view.relay.filter(|relay| own.reaches(relay) && part.relays.iter().any(|it| it.peer == *relay));
     expected.about("relay", in_use);
     expected.note("no-relay", !part.relays.is_empty() && in_use.is_none());
-    expected.note("no-pins", part.pins.is_empty() && !own.has_descriptor);
-    let floor = part.min_participants.max(view.min_participants);
-    expected.note("no-participant-floor", own.contributed.is_some() && floor < 2);
 }
 
 fn of_reader(own: &Process, expected: &mut Expected<'_>) {

@@ -21,7 +21,7 @@ pub(super) struct Process {
     pub(super) name: String,
     pub(super) peer: PeerId,
     pub(super) part: Part,
-    pub(super) has_descriptor: bool,
+    pub(super) is_test: bool,
     pub(super) described_period: Option<Duration>,
     pub(super) has_client_list: bool,
     /// The number of clients on a server's current list.
@@ -156,7 +156,7 @@ impl Process {
             name: subject.name.clone(),
             peer: subject.peer,
             part: config.part.clone(),
-            has_descriptor: config.descriptor.is_some(),
+            is_test: config.is_test,
             described_period: config.described_period(),
             has_client_list: config.allowed_clients.is_some(),
             pending_clients: config.pending_clients.len(),

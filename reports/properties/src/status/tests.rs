@@ -202,8 +202,8 @@ fn a_logged_stall_has_the_cause_that_the_links_show() {
 fn a_note_follows_the_settings() {
     let (mut judge, view) = started("client-1", &["aggregator"]);
     let view = View { aggregator: Some(peer("aggregator")), ..view };
-    judge.see("client-1", Seen::Status(&View { unpinned: true, ..view.clone() })).unwrap();
-    assert_violates(judge.see("client-1", Seen::Status(&view)), "no-pins");
+    judge.see("client-1", Seen::Status(&view)).unwrap();
+    assert_violates(judge.see("client-1", Seen::Status(&View { is_test: true, ..view })), "test-mode");
 }
 
 #[test]

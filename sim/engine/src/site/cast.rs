@@ -7,7 +7,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     BOOTSTRAP, HISTORY_DAYS, Holds, INSTANCE, KEY_LIFETIME, MIN_PARTICIPANTS, Policy, RELAY_OF, RELAYS,
-    Reload, Scope,
+    Reload, Scope, TEST_SWITCH,
 };
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
@@ -425,6 +425,9 @@ impl Cast {
             let voters = self.deployment(node).first_voters;
             env.entry("ZIPNET_FIRST_VOTERS".to_owned()).or_insert_with(|| voters.to_string());
             self.list_servers(node, &mut env);
+        }
+        if !self.is_recommended() {
+            env.insert(TEST_SWITCH.to_owned(), true.to_string());
         }
         let is_recommended_relay = self.is_recommended() && self.is_relay(node) && !unset(&env, RELAY_OF);
         if is_recommended_relay {

@@ -59,6 +59,7 @@ impl Machine {
         let mut settings = BTreeMap::new();
         settings.insert(var::INSTANCE.to_owned(), INSTANCE.to_owned());
         settings.insert(var::SECRET.to_owned(), self.secret.clone());
+        settings.insert(var::TEST_SWITCH.to_owned(), true.to_string());
         if role == Role::Server {
             settings.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));
         }

@@ -74,6 +74,8 @@ impl Program {
         let mut env = Env::from([
             (var::INSTANCE.to_owned(), "acme.mainnet".to_owned()),
             (var::SECRET.to_owned(), "5a".repeat(32)),
+            // `trust` has the tests of what this lifts.
+            (var::TEST_SWITCH.to_owned(), true.to_string()),
         ]);
         if self == Self::Server {
             env.insert(var::COMMITTEE_SECRET.to_owned(), "c3".repeat(32));

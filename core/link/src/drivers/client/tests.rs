@@ -76,7 +76,8 @@ fn messages_expire_while_a_virtual_machine_sleeps() {
 }
 
 fn sleep_for_eight_hours(is_virtual: bool) {
-    let env = [("ZIPNET_INSTANCE".to_owned(), "acme".to_owned())].into();
+    let env = [("ZIPNET_INSTANCE", "acme"), ("DANGER_ZIPNET_TEST", "true")];
+    let env = env.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let (config, _) = Config::from_env(Role::Client, &env, Build::CURRENT).unwrap();
     let Part::Client(part) = &config.part else { unreachable!() };
     let (host, (handle, mut controls)) =

@@ -132,8 +132,8 @@ fn a_client_notes_its_path_and_its_risky_settings() {
         (linked_client(), ""),
         (with_relays(Some(peer(8))), "relay 8"),
         (with_relays(None), "no-relay"),
-        (View { unpinned: true, ..linked_client() }, "no-pins"),
-        (with_floors(1, 1), "no-participant-floor"),
+        (View { is_test: true, ..linked_client() }, "test-mode"),
+        (with_floors(1, 1), ""),
         (with_floors(2, 1), ""),
         (with_floors(1, 2), ""),
         (

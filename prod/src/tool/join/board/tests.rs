@@ -44,9 +44,6 @@ fn the_page_names_the_higher_floor() {
         board.snapshot(0, 0)["floor"],
         "The servers currently require at least 7 participants in a round."
     );
-
-    board.membership.floor = 1;
-    assert_eq!(board.snapshot(0, 0)["floor"], "Your messages can go into a round in which you are alone.");
 }
 
 #[test]

@@ -137,7 +137,8 @@ fn descriptor_advice(standing: Standing) -> String {
     }
 }
 
-pub(super) const NEEDS_FINGERPRINT: &str = "Fingerprint needed";
+pub(super) const FORGOTTEN: &str =
+    "A message of yours came back unsent, and the page has since forgotten its text.";
 pub(super) const JUST_JOINED: &str = "You have just joined or returned, and a message that appears right after that \
      points to you. Wait at least until this notice is gone.";
 pub(super) const WAITING: &str = "Waiting for its round, which was drawn at random. If you miss that round, the message comes back unsent.";
@@ -164,9 +165,7 @@ pub(super) fn knowledge(last: Option<(u32, u64)>) -> String {
 
 /// Names one floor. Once the servers' is known and higher, it is the one at which rounds stop.
 pub(super) fn floor(own_floor: u32, round_floor: u32) -> String {
-    if own_floor < 2 {
-        "Your messages can go into a round in which you are alone.".to_owned()
-    } else if round_floor > own_floor {
+    if round_floor > own_floor {
         format!("The servers currently require at least {round_floor} participants in a round.")
     } else {
         format!("Your messages go only into rounds with at least {own_floor} participants.")

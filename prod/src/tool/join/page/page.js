@@ -19,6 +19,8 @@ const MESSAGE_KINDS = ["message", "binary"];
 const GROUP_SIZE = 100;
 const POLL_MS = 1000;
 const TIMEOUT_MS = 10000;
+/** How long the member's own messages stay listed once the program, which would forget them, does not answer. */
+const OWN_MS = 300000;
 const UNCONNECTED = ["connecting", "disconnected"];
 const STOPPED =
   "The zipnet program does not answer. If it has stopped, you are not taking part in rounds. Run zipnet join again, " +
@@ -32,11 +34,17 @@ const INTERRUPTED =
   "Outcome unknown, because the program does not answer. The message may have been read. Sending it again can narrow " +
   "down who wrote it.";
 const UNREACHED = "The page has no connection to the program. Nothing was sent.";
-const NOT_REMOVED = "The program did not answer, so assume that nothing was withdrawn or cleared.";
+const NOT_REMOVED = "The program did not answer, so assume that nothing was withdrawn.";
 
 /** @type {(id: string) => HTMLElement} */
 const byId = (id) => document.getElementById(id);
-const box = /** @type {HTMLTextAreaElement} */ (byId("text"));
+/** @type {() => HTMLElement} */
+const box = () => byId("text");
+/**
+ * A browser adds a line break after a final one, to make room for the caret.
+ * @type {() => string}
+ */
+const draft = () => box().innerText.replace(/\n$/, "");
 const times = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
 
 let bytesMax = 0;
@@ -50,6 +58,8 @@ let own = [];
 /** The secret in the program's first answer. A program that takes over the port cannot know it. */
 let proof = "";
 let isReplaced = false;
+/** The timer that forgets the member's own messages. */
+let forgetting = 0;
 /** The earlier message that the visible warning is about. */
 let warnedOf = "";
 let refreshed = Promise.resolve(false);
@@ -59,17 +69,13 @@ byId("form").addEventListener("submit", (event) => {
   send("");
 });
 byId("consent").addEventListener("click", () => send(warnedOf));
-byId("clear").addEventListener("click", () => {
-  remove("own");
-  setText(byId("removed"), "");
-  box.focus();
-});
-box.addEventListener("input", showEdit);
+byId("form").addEventListener("input", showEdit);
+byId("form").addEventListener("beforeinput", (event) => isSending && event.preventDefault());
 // One gesture has one effect, even if another button has moved under the pointer or the focus has moved.
 addEventListener("click", (event) => event.detail > 1 && event.target.closest("button") && ignore(event), true);
 addEventListener("keydown", (event) => {
   const isHeld = event.repeat && ["Enter", " "].includes(event.key);
-  if (isHeld && (event.target === box ? !box.value : event.target.matches("button"))) ignore(event);
+  if (isHeld && (event.target === box() ? !draft() : event.target.matches("button"))) ignore(event);
 });
 addEventListener("focus", showTitle);
 addEventListener("visibilitychange", showTitle);
@@ -123,23 +129,30 @@ async function ask(method, path, body, more) {
 
 /** @type {(consent: string) => Promise<void>} */
 async function send(consent) {
-  if (isSending || !box.value.trim()) return;
-  isSending = box.readOnly = true;
+  if (isSending || !draft().trim()) return;
+  setSending(true);
   // A browser pauses the polls of a hidden tab, so the program proves itself again before it gets a draft.
   if (await refresh()) await submit(consent).catch(() => showRefusal(UNANSWERED));
   else showRefusal(UNREACHED);
-  isSending = box.readOnly = false;
+  setSending(false);
   showLength();
   refresh();
 }
 
+/** @type {(value: boolean) => void} */
+function setSending(value) {
+  isSending = value;
+  box().ariaReadOnly = String(value);
+}
+
 /** @type {(consent: string) => Promise<void>} */
 async function submit(consent) {
-  const response = await ask("POST", "own", box.value, { "zipnet-consent": consent });
+  const response = await ask("POST", "own", draft(), { "zipnet-consent": consent });
   const [answer, earlier] = [await response.text(), response.headers.get("zipnet-consent")];
   if (response.ok) {
-    box.value = "";
-    box.focus();
+    // An emptied box would keep the text in its undo history.
+    box().replaceWith(box().cloneNode(false));
+    box().focus();
     showRefusal("");
     setText(byId("removed"), answer);
   } else if (earlier) {
@@ -163,8 +176,9 @@ async function remove(path) {
  */
 function edit(text) {
   if (isSending) return;
-  if (!box.value.endsWith(text)) box.value += box.value ? `\n${text}` : text;
-  box.focus();
+  if (!draft().endsWith(text)) box().textContent = draft() ? `${draft()}\n${text}` : text;
+  box().focus();
+  getSelection().collapse(box(), box().childNodes.length);
   showEdit();
 }
 
@@ -186,17 +200,18 @@ function showRefusal(text, earlier = "") {
 function show(state) {
   const { instance, fingerprint, sequences, request } = state.membership;
   own = state.own;
+  clearTimeout(forgetting);
+  forgetting = setTimeout(forgetOwn, OWN_MS);
   bytesMax = state.membership.message_bytes_max;
   const { knowledge, floor, kept, storage, progress } = state;
   const notice = state.alerts[0] ?? state.advice;
-  const texts = { instance, fingerprint, sequences, request, knowledge, floor, kept, storage, progress, notice };
+  const texts = { instance, sequences, request, knowledge, floor, kept, storage, progress, notice };
   for (const [id, text] of Object.entries(texts)) setText(byId(id), text);
   setText(byId("route"), state.route);
   showPhase(state.phase, state.title);
   const warnings = state.warnings.map((text) => `Earlier warning: ${text}`);
   showDetails([`Fingerprint: ${fingerprint}`, ...state.causes, ...warnings]);
   byId("main").hidden = byId("footer").hidden = false;
-  byId("form").hidden = state.phase === "needs-fingerprint";
   byId("admission").hidden = !state.shows_request;
   byId("trimmed").hidden = state.first === 0;
   showEntries(state);
@@ -259,7 +274,14 @@ function showTitle() {
 }
 
 /** @returns {void} */
+function forgetOwn() {
+  own = [];
+  showOwn();
+}
+
+/** @returns {void} */
 function showOwn() {
+  if (own.length === 0 && !byId("own-section").hidden) setText(byId("removed"), "");
   byId("own-section").hidden = own.length === 0;
   update(byId("own"), own, ownItem, (id) => own.some((message) => message.id === id));
 }
@@ -273,11 +295,11 @@ function showPhase(phase, title) {
 
 /** @returns {void} */
 function showLength() {
-  const bytes = new TextEncoder().encode(box.value).length;
+  const bytes = new TextEncoder().encode(draft()).length;
   const isTooLong = bytes > bytesMax;
   setText(byId("length"), `${isTooLong ? "Too long: " : ""}${bytes} of ${bytesMax} bytes`);
   byId("length").className = isTooLong ? "problem" : "quiet";
-  box.ariaInvalid = String(isTooLong);
+  box().ariaInvalid = String(isTooLong);
 }
 
 /**

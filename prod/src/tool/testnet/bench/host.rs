@@ -8,6 +8,7 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::Report;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_facts::variable::TEST_SWITCH;
 use zipnet_link::config::{Build, Config};
 use zipnet_link::connection::transport::{Address, Link, LinkError};
 use zipnet_link::event::Event;
@@ -22,7 +23,9 @@ use super::workers::bind_client;
 use crate::error::CliError;
 
 pub(super) fn config(role: Role, variables: &BTreeMap<String, String>) -> Result<Config, CliError> {
-    let (config, _) = Config::from_env(role, variables, Build::CURRENT)
+    let mut variables = variables.clone();
+    variables.insert(TEST_SWITCH.to_owned(), true.to_string());
+    let (config, _) = Config::from_env(role, &variables, Build::CURRENT)
         .map_err(|mistakes| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; "))?;
     Ok(config)
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use zipnet_core::layout::params::RoundParams;
 
 use crate::admin::{self, PENDING, Published};
@@ -25,24 +26,30 @@ impl Demo {
 
     /// Publishes through these clients, given by name and state folder. Never returns.
     ///
-    /// The first message has a round to itself, so that it cannot collide. After that, every client publishes in every
-    /// round, unless there is a page.
+    /// The first message has a round to itself, so that it cannot collide. After that, every client publishes one message
+    /// after another, unless there is a page.
     pub(super) async fn publish(self, clients: &[(String, PathBuf)]) {
         if let Some((name, folder)) = clients.first().filter(|_| !self.is_silent) {
-            while !lands(folder, message(1, name), self.period).await {
-                tokio::time::sleep(self.period).await;
-            }
+            while !self.offer(folder, message(1, name)).await {}
         }
         if self.is_silent || self.has_page {
             return std::future::pending().await;
         }
-        for number in 2..=u64::MAX {
-            for (name, folder) in clients {
-                // A client that is not ready yet keeps the message.
-                drop(admin::ask(folder, "/publish", Some(message(number, name).into_bytes())).await);
+        let chat = async |(name, folder): &(String, PathBuf)| {
+            for number in 2..=u64::MAX {
+                self.offer(folder, message(number, name)).await;
             }
+        };
+        join_all(clients.iter().map(chat)).await;
+    }
+
+    /// Whether the message has landed. A failure takes a period, so that a caller does not spin.
+    async fn offer(self, folder: &Path, message: String) -> bool {
+        let has_landed = lands(folder, message, self.period).await;
+        if !has_landed {
             tokio::time::sleep(self.period).await;
         }
+        has_landed
     }
 }
 
