@@ -198,7 +198,7 @@ fn broadcasts_are_compared_with_their_signatures_and_with_the_logs() {
     };
     let all = &RUN.broadcasts;
     finds(&audit(&RUN, all), 0, "verified", "broadcasts", "");
-    let good = all.iter().find(|it| it["confirmed"] == true && it["slots"][0]["hex"].is_string()).unwrap();
+    let good = all.iter().find(|it| it["confirmed"] == true && it["slots"][0]["text"].is_string()).unwrap();
     let note: Note = good["checkpoint"].as_str().unwrap().parse().unwrap();
     let fewer = Note { signatures: note.signatures[1..].to_vec(), ..note };
     // The whole committee has shown this reader another record than it has written down.

@@ -7,7 +7,7 @@ use std::io::Read as _;
 use nix::pty::{Winsize, openpty};
 
 use super::Folder;
-use crate::support::{WITHIN_REFUSED_FOR, assert_lands, command, reserved_address, until_fits};
+use crate::support::{WITHIN_REFUSED_FOR, assert_lands, command, reserved_address, until_fits, variables};
 use crate::tool::descriptor::init::{SHORT_ROUNDS, start};
 use crate::tool::descriptor::wait_accepted;
 
@@ -136,5 +136,8 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     folder.edit("server-2/node.env", |text| text.replace("ZIPNET_ALLOWED_SERVERS", "#"));
     nodes[4].wait_text("it is no longer set; the previous list remains in effect");
     folder.ok("stop --wait --state-dir ./server-2/state");
-    start(&folder.path, "server-2", &[]);
+    let mut restart = command("server", &variables([]));
+    let refused =
+        restart.args(["--config", "node.env"]).current_dir(folder.path.join("server-2")).output().unwrap();
+    assert_eq!(refused.status.code(), Some(78));
 }
