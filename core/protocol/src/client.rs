@@ -980,8 +980,8 @@ impl fmt::Display for PublishError {
                 write!(f, "accept message: {bytes} bytes exceed the limit of {payload_bytes}")
             }
             Self::NoDescriptor => f.write_str(
-                "this client has no descriptor, so it cannot hide an author: get one from the operators, and restart \
-                 the client with ZIPNET_DESCRIPTOR",
+                "accept message: a client cannot hide an author without the operators' descriptor; restart it with \
+                 ZIPNET_DESCRIPTOR",
             ),
             Self::EndsInZero => f.write_str(
                 "accept message: it ends in a zero byte, which the slot layout would lose; append a byte that is not zero",

@@ -55,8 +55,7 @@ fn beside_three_cover_clients_nothing_changes_but_the_message() {
     let (first, lines_before) = (instance.servers[0].round() + 1, aggregator.process().lines().len());
     instance.wait_rounds(3);
     let published = writer.tool(&["publish", "thanks \u{2764}\u{fe0f}", "--format", "json"]);
-    let warning = "warning: DANGER_ZIPNET_TEST is set, so this node does not protect authors or readers\n";
-    assert_eq!((published.code, published.stderr.as_str()), (0, warning));
+    assert_eq!((published.code, published.stderr.as_str()), (0, ""));
     let published = published.json();
     assert_eq!((&published["outcome"], &published["participants"]), (&"landed".into(), &4.into()));
     instance.wait_rounds(3);

@@ -68,8 +68,9 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     if status.role != Role::Client.name() {
         bail!("the node in {} is not a client: its role is {}", folder.display(), status.role);
     }
-    // That note only names the relay in use.
-    for matter in status.causes.iter().chain(&status.notes).filter(|matter| matter.name != "relay") {
+    // One note only names the relay in use, and every client of `zipnet local` has the other.
+    let matters = status.causes.iter().chain(&status.notes);
+    for matter in matters.filter(|matter| !["relay", "test-mode"].contains(&&*matter.name)) {
         terminal::to_stderr(&format!("warning: {matter}"));
     }
     let params = status.parameters;

@@ -16,8 +16,8 @@ use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::rules::words::mismatch_advice;
 use crate::{flags, terminal};
 
-const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for its\n\
-                                  fingerprint, over another channel, and pass that with --fingerprint.\n\
+const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for\n\
+                                  its fingerprint, over another channel, and pass that with --fingerprint.\n\
                                   To see only what a file says, use zipnet descriptor show.";
 
 pub(super) fn command() -> Command {

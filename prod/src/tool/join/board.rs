@@ -78,6 +78,8 @@ impl SharedBoard {
 pub(super) struct Board {
     membership: Membership,
     pub(super) period: Period,
+    /// Whether the file with the period has no clear duration.
+    pub(super) is_period_unclear: bool,
     /// Why the conversation is not being saved.
     pub(super) save_failure: Option<String>,
     /// The participant floor of the client's last round, or 1 before it.
@@ -110,6 +112,7 @@ impl Board {
         Self {
             membership,
             period: Period::default(),
+            is_period_unclear: false,
             save_failure: None,
             round_floor: 1,
             route: None,
@@ -184,6 +187,7 @@ impl Board {
     fn warnings(&self, now: u64) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.save_failure.as_deref().map(wording::not_saved));
         warnings.extend(self.conversation.calendar_warning().map(str::to_owned));
+        warnings.extend(self.is_period_unclear.then(|| wording::UNCLEAR_PERIOD.to_owned()));
         warnings.extend(wording::default_period(self.period, now));
         warnings.extend(self.outbox.has_lost_text.then(|| wording::FORGOTTEN.to_owned()));
         warnings.extend(self.other_period.as_ref().map(|note| format!("Do not write now: {note}.")));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use zipnet_facts::ExitCode;
 use zipnet_transport::system::wall_clock;
 
 use super::board::wording;
@@ -27,8 +28,11 @@ pub(super) fn chosen(
     }
     let file = Period::file(path);
     if file.exists() {
-        let text = format!("{} has no clear duration: pass --keep once, such as --keep 90d", file.display());
-        return Err(CliError::config([text]));
+        let text = format!(
+            "this file has no clear duration, so pass --keep once, such as --keep 7d:\n  {}",
+            file.display()
+        );
+        return Err(CliError::from(text).with_code(ExitCode::Config.number()));
     }
     if folder::has_run(path) {
         return Ok(None);

@@ -111,6 +111,7 @@ impl Memory {
 
         let mut board = board.lock();
         board.period = self.period;
+        board.is_period_unclear = self.is_period_unclear();
         if is_deleted {
             board.conversation.delete(now);
             board.save_failure = None;
@@ -123,7 +124,7 @@ impl Memory {
     fn sweep(&mut self, now: Moment, board: &SharedBoard) -> io::Result<()> {
         let keep = self.period.length;
         self.sweep_at = now.elapsed + (keep.as_secs() / 10).clamp(1, SWEEP_S);
-        if self.stored_period != Some(self.period) {
+        if self.stored_period != Some(self.period) && !self.is_period_unclear() {
             // The start has warned of this, and the next sweep tries again.
             drop(self.period.store(self.folder.path()));
         }
@@ -185,6 +186,11 @@ impl Memory {
             }
             result => result,
         }
+    }
+
+    /// The member may have meant a shorter period, so the file stays until it is corrected.
+    fn is_period_unclear(&self) -> bool {
+        self.stored_period.is_none() && Period::file(self.folder.path()).exists()
     }
 
     /// The program never leaves it empty.

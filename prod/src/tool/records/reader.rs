@@ -110,6 +110,11 @@ pub(super) fn checked_config(
     environment: &BTreeMap<String, String>,
     is_offline: bool,
 ) -> Result<Config, CliError> {
+    if ![INSTANCE, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable)) {
+        return Err(CliError::config([
+            "name the instance's descriptor with --descriptor, or in ZIPNET_DESCRIPTOR",
+        ]));
+    }
     if !is_offline
         && ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
         && !matches.contains_id("state-dir")

@@ -137,6 +137,8 @@ fn descriptor_advice(standing: Standing) -> String {
     }
 }
 
+pub(super) const UNCLEAR_PERIOD: &str =
+    "Your file keep has no clear duration, so the last one applies. Run zipnet join with --keep.";
 pub(super) const FORGOTTEN: &str =
     "A message of yours came back unsent, and the page has since forgotten its text.";
 pub(super) const JUST_JOINED: &str = "You have just joined or returned, and a message that appears right after that \

@@ -129,6 +129,17 @@ fn a_period_stays_until_the_member_names_another() {
 }
 
 #[test]
+fn a_running_program_reports_an_unclear_period_and_leaves_its_file_alone() {
+    let folder = with_file(FIXTURE);
+    let (mut memory, board) = open(&folder);
+    fs::write(folder.path().join("keep"), "30M").unwrap();
+
+    memory.maintain(at(1_000), &board, true).unwrap();
+    assert_eq!(fs::read_to_string(folder.path().join("keep")).unwrap(), "30M");
+    assert!(board.lock().snapshot(1_000, 0)["storage"].as_str().unwrap().contains("no clear duration"));
+}
+
+#[test]
 fn the_default_deletes_older_messages_only_after_a_notice() {
     let folder = with_file(FIXTURE);
     let upgraded = 5 * WEEK.as_secs();
