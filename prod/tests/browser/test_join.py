@@ -535,7 +535,7 @@ class Join(unittest.TestCase):
         time.sleep(10)
         plain.stop()
 
-        usual, hosts = ({it.split("/")[0].split(":")[0] for it in requests(f"{name}-browser")} for name in ("plain", "judys"))
+        usual, hosts = ({re.split("[/:]", it)[0] for it in requests(f"{who}-browser")} for who in ("plain", "judys"))
         self.assertEqual(hosts - usual, set())
 
     def test_the_service_runs_the_same_member(self):
