@@ -11,12 +11,8 @@ async fn main() -> std::process::ExitCode {
 
 async fn chat() -> Result<(), Box<dyn std::error::Error>> {
     let arguments = env::args().skip(1).collect::<Vec<_>>();
-    let text = std::fs::read_to_string(arguments.first().ok_or("usage: chat DESCRIPTOR [SECRET_FILE]")?);
+    arguments.first().ok_or("usage: chat DESCRIPTOR [SECRET_FILE]")?;
     let variables = ["ZIPNET_DESCRIPTOR", "ZIPNET_SECRET_FILE"].map(String::from).into_iter().zip(arguments);
-    // All members need the same send delay. If an older descriptor lacks it, 3 is the usual one.
-    let usual = text.is_ok_and(|text| !text.contains("\"send_delay\"")).then(|| "3".into());
-    let delay = env::var("ZIPNET_SEND_DELAY").ok().filter(|rounds| !rounds.is_empty());
-    let variables = variables.chain(delay.or(usual).map(|rounds| ("ZIPNET_SEND_DELAY".into(), rounds)));
     let config = Config::from_variables(&variables.collect())?.on_warning(|it| eprintln!("warning: {it}"));
     let publisher = std::sync::Arc::new(Publisher::connect(config.clone()).await?);
     let mut reader = Reader::connect(config).await?;

@@ -1,7 +1,6 @@
 """An anonymous chat. It runs until Ctrl-C, because leaving early would reveal an author."""
 
 import asyncio
-import os
 import sys
 from pathlib import Path
 from signal import SIG_DFL, SIGINT, signal
@@ -41,10 +40,6 @@ signal(SIGINT, SIG_DFL)  # Otherwise Ctrl-C would wait for the thread that reads
 try:
     path = sys.argv[1] if len(sys.argv) > 1 else sys.exit("usage: chat.py DESCRIPTOR [SECRET_FILE]")
     secret = Path(sys.argv[2]).read_text().strip() if len(sys.argv) > 2 else None
-    # All members need the same send delay. If an older descriptor lacks it, 3 is the usual one.
-    rounds = None if b'"send_delay"' in Path(path).read_bytes() else 3
-    if delay := os.environ.get("ZIPNET_SEND_DELAY"):
-        rounds = int(delay) if delay.isdecimal() else sys.exit("error: invalid ZIPNET_SEND_DELAY")
-    asyncio.run(chat(zipnet.Config.from_descriptor(path, secret=secret, send_delay=rounds)))
+    asyncio.run(chat(zipnet.Config.from_descriptor(path, secret=secret)))
 except (zipnet.ZipnetError, OSError) as error:
     sys.exit(f"error: {error}")

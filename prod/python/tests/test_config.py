@@ -59,8 +59,9 @@ def test_an_unknown_option_is_rejected():
 
 def test_options_add_to_the_environment(monkeypatch):
     monkeypatch.setenv("ZIPNET_INSTANCE", "acme.test")
-    assert ["ZIPNET_SERVERS" in it.text for it in zipnet.Config.from_env().warnings] == [True]
-    assert zipnet.Config.from_env(servers=[PEER.upper()]).warnings == []
+    added = zipnet.Config.from_env(secret="short").warnings
+    assert len(added) == len(zipnet.Config.from_env().warnings) + 1
+    assert any("ZIPNET_SECRET" in it.text for it in added)
 
 
 def test_a_position_is_read_as_editors_save_it():
@@ -87,11 +88,17 @@ def test_stretching_a_secret_releases_the_gil():
 
 @pytest.mark.parametrize("client", [zipnet.Publisher, zipnet.Reader])
 async def test_a_connect_timeout_is_typed_and_warnings_are_logged(client, silent_address, caplog):
-    config = zipnet.Config("acme.test", bootstrap=[f"{PEER}@{silent_address}"], connect_timeout=0.2)
+    peers = {"bootstrap": [f"{PEER}@{silent_address}"], "servers": [PEER.upper()]}
+    config = zipnet.Config("acme.test", secret="short", connect_timeout=0.2, **peers)
     with pytest.raises(zipnet.ConnectTimeoutError, match=r"^no node of instance acme") as raised:
         await client(config).connect()
     assert pickle.loads(pickle.dumps(raised.value)).answered is False
-    assert any(it.name == "zipnet" and "ZIPNET_SERVERS" in it.message for it in caplog.records)
+    assert any(it.name == "zipnet" and "ZIPNET_SECRET" in it.message for it in caplog.records)
+
+
+async def test_a_reader_needs_a_descriptor_or_pins():
+    with pytest.raises(zipnet.ConfigError, match="forged"):
+        await zipnet.Reader(zipnet.Config("acme.test")).connect()
 
 
 async def test_connecting_can_be_cancelled(silent_address):
@@ -104,7 +111,7 @@ async def test_connecting_can_be_cancelled(silent_address):
 
 
 async def test_a_port_in_use_is_typed_and_a_failing_handler_is_logged(silent_address, caplog):
-    config = zipnet.Config("acme.test", listen=silent_address)
+    config = zipnet.Config("acme.test", secret="short", servers=[PEER], listen=silent_address)
     with pytest.raises(zipnet.StartupError):
         await zipnet.Reader(config, on_warning=lambda _: 1 / 0).connect()
     assert "ZeroDivisionError" in caplog.text

@@ -42,13 +42,6 @@ def test_the_chat_explains_bad_arguments(chat, tmp_path):
         assert "Traceback" not in result.stderr
 
 
-def test_the_chat_reads_the_send_delay(chat, descriptor, monkeypatch):
-    monkeypatch.setenv("ZIPNET_SEND_DELAY", "1001")
-    result = subprocess.run([*chat, descriptor], capture_output=True, text=True, timeout=100)
-    assert result.returncode == 1
-    assert "from 0 to 1000" in result.stderr
-
-
 def program(body, descriptor):
     start = """
 import asyncio, os, signal, sys, time, zipnet
