@@ -29,6 +29,21 @@ fn a_file_that_is_about_to_expire_is_not_fetched() {
 }
 
 #[test]
+fn an_expired_file_is_not_fetched_after_a_restart_whatever_its_date() {
+    let calendar = Calendar::default();
+    let [mut own, peer] = [Node::new(&calendar), Node::new(&calendar)];
+    let records = pinned(1, 1..=6);
+    own.add(&records[..4]);
+    calendar.pass(PERIOD_DAYS * DAY);
+    assert!(own.ranges().is_empty());
+
+    peer.add(&records);
+    own.restart();
+    own.fill_from(&peer);
+    assert_eq!((own.ranges(), peer.ranges()), (vec![[5, 6]], vec![[1, 6]]));
+}
+
+#[test]
 fn a_missed_log_takes_its_place_between_the_others() {
     let calendar = Calendar::default();
     let [own, peer] = [Node::new(&calendar), Node::new(&calendar)];
