@@ -108,6 +108,21 @@ fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
 }
 
 #[test]
+fn a_folder_passes_no_other_variable_to_the_service() {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
+    let settings = folder.read("client-1/node.env");
+    for line in ["DANGER_ZIPNET_TEST=true", "LD_PRELOAD=./library.so"] {
+        folder.edit("client-1/node.env", |_| format!("{line}\n{settings}"));
+        let before = folder.contents();
+        let (code, output) = install(&folder, "client-1", &["--force"]);
+        assert!(
+            code == 1 && output.contains("line 1 of node.env") && folder.contents() == before,
+            "{output}"
+        );
+    }
+}
+
+#[test]
 fn a_node_warns_of_another_folder_and_a_damaged_secret_and_bounds_its_files() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
     let id = |from: &str, arguments: &[&str]| {

@@ -66,6 +66,11 @@ impl EnvFile {
         self.0.iter().filter_map(|entry| Some(entry.setting.as_ref()?.name.as_str()))
     }
 
+    /// The line of the first variable that is no setting of a node.
+    pub(crate) fn foreign_line(&self) -> Option<usize> {
+        self.0.iter().filter_map(|entry| entry.setting.as_ref()).find(|it| !it.is_ours()).map(|it| it.line)
+    }
+
     /// The comments, without their `#`.
     pub(crate) fn comments(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|entry| Some(entry.text.trim().strip_prefix('#')?.trim()))
