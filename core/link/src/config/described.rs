@@ -46,7 +46,7 @@ pub(super) fn apply(
         for variable in ClientSettings::variables() {
             variables.share(variable.name, &descriptor.client_settings);
         }
-        if descriptor.client_settings.is_empty() && !is_test {
+        if !is_test {
             variables.default_to(&ClientSettings::recommended());
         }
         variables.raise(MIN_PARTICIPANTS, floor);
@@ -201,8 +201,12 @@ mod tests {
 
     #[test]
     fn a_descriptor_without_client_settings_gives_every_program_the_same_ones() {
-        let (config, part) = client(&descriptor(), &[]).unwrap();
-        assert_eq!((config.tuning.rekey_s, part.send_delay), (900, 3));
+        let mut partial = descriptor();
+        partial.client_settings.set(CADENCE, "1").unwrap();
+        for descriptor in [descriptor(), partial] {
+            let (config, part) = client(&descriptor, &[]).unwrap();
+            assert_eq!((config.tuning.rekey_s, part.send_delay), (900, 3));
+        }
     }
 
     #[test]
