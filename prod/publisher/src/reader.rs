@@ -18,7 +18,6 @@ use zipnet_core::signatures::inclusion::{InclusionProof, NoProof};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{self, Contents};
-use zipnet_core::wire::message::Record;
 use zipnet_link::config::Config as NodeConfig;
 use zipnet_link::control::Handle;
 use zipnet_link::drivers::reader::Consumer as _;
@@ -179,12 +178,6 @@ impl Reader {
         core::future::poll_fn(|context| self.poll_delivered(context)).await
     }
 
-    /// Like [`Self::next_delivered`], with only the record and its signatures.
-    #[doc(hidden)]
-    pub async fn next_record(&mut self) -> Option<Result<(Arc<Record>, Note), Doubt>> {
-        Some(self.next_delivered().await?.map(|delivered| (delivered.record, *delivered.note)))
-    }
-
     /// The next broadcast or doubt, or `None` once the node has ended. Cancel-safe.
     pub async fn next(&mut self) -> Option<Result<Broadcast, Doubt>> {
         core::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
@@ -193,20 +186,6 @@ impl Reader {
     /// Like [`Self::next`], with the verdict of a coded round and its place in its series. That is `None` with slots.
     pub async fn next_with_decoding(&mut self) -> Option<Result<(Broadcast, Option<Decoding>), Doubt>> {
         Some(self.next_delivered().await?.and_then(Broadcast::confirmed))
-    }
-
-    /// Like [`Self::next_with_decoding`], for `zipnet join`. During a catch-up, it also gives the newest broadcasts at once,
-    /// marked with `true`, and again in their turn. It is not part of the stable API.
-    #[doc(hidden)]
-    #[deprecated = "use `next_item` and `feed`"]
-    pub async fn next_or_preview(&mut self) -> Option<Result<(Broadcast, Option<Decoding>, bool), Doubt>> {
-        let feed = Arc::clone(&self.feed);
-        let (item, is_preview) = tokio::select! {
-            biased;
-            preview = feed.next_to_queue() => (Ok(preview), true),
-            item = self.next_delivered() => (item?, false),
-        };
-        Some(item.map(Broadcast::of).map(|(broadcast, decoding)| (broadcast, decoding, is_preview)))
     }
 
     /// The next item of the catch-up, for `zipnet join`. Cancel-safe. It is not part of the stable API.

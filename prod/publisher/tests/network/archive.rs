@@ -147,8 +147,8 @@ async fn a_reader_that_was_away_for_5000_rounds_and_a_new_log_gets_every_message
     // Enough rounds for the aggregator to forget that message. Then the archive stops growing.
     let mut rounds_since = None;
     while rounds_since < Some(66) {
-        let item = tokio::time::timeout(PATIENCE, archiver.next_record()).await.unwrap();
-        let (record, note) = item.unwrap().unwrap();
+        let item = tokio::time::timeout(PATIENCE, archiver.next_delivered()).await.unwrap();
+        let zipnet_reader::Delivered { record, note, .. } = item.unwrap().unwrap();
         writer.add(Entry::new(&record, &note)).unwrap();
         rounds_since = rounds_since.map(|rounds| rounds + 1).or((record.messages.size > 0).then_some(0));
     }
