@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::types::time::Time;
+use zipnet_facts::variable::TEST_SWITCH;
 
 use super::process::Process;
 use super::tail::Tail;
@@ -39,11 +40,13 @@ impl Reader {
         name: &str,
         instance: &str,
         binaries: &Path,
-        env: BTreeMap<String, String>,
+        mut env: BTreeMap<String, String>,
         listens: SocketAddr,
         state: &Path,
         logs: &Path,
     ) -> Self {
+        // It follows whichever servers the scenario runs, so it has neither a descriptor nor pins.
+        env.insert(TEST_SWITCH.to_owned(), true.to_string());
         Self {
             binary: binaries.join(BINARY),
             instance: instance.to_owned(),
