@@ -13,6 +13,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 
 use clap::Args;
 use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getppid};
 use zipnet_reports::Exit;
 
@@ -182,6 +183,16 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        if !matches!(self.child.try_wait(), Ok(None)) {
+            return;
+        }
+        // A kill can end a write between two pages, and so cut an audit log short. A stop lets the write finish.
+        self.signal(Signal::SIGSTOP);
+        if let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) =
+            waitpid(self.id(), Some(WaitPidFlag::WUNTRACED))
+        {
+            return;
+        }
         // Both fail only for a process that has ended.
         drop(self.child.kill());
         drop(self.child.wait());
