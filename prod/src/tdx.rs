@@ -35,7 +35,6 @@ const EXIT_CODES: &str = "Only `collateral fetch` downloads anything. The tool u
 const EXIT_USAGE: u8 = 64;
 
 /// The entry point of `zipnet-tdx`.
-#[must_use]
 pub fn main() -> process::ExitCode {
     let matches = match flags::parse(command()) {
         Ok(matches) => matches,

@@ -55,7 +55,6 @@ const EXIT_CODES: &str = "zipnet help COMMAND explains a command.\n\nSelect a ru
      not ready), 2 invalid arguments, 78 invalid or missing value.";
 
 /// The entry point of `zipnet`.
-#[must_use]
 pub fn main() -> process::ExitCode {
     let matches = match flags::parse(command()) {
         Ok(matches) => matches,

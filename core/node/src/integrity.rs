@@ -79,7 +79,7 @@ struct Checked<B> {
 
 /// The offset and checksum of each page in `bytes`. The header is shorter than a page, and gets none.
 fn sums(offset: u64, bytes: &[u8]) -> impl Iterator<Item = (u64, u32)> {
-    (offset..).step_by(PAGE).zip(bytes.chunks_exact(PAGE).map(crc32fast::hash))
+    (offset..).step_by(PAGE).zip(bytes.as_chunks::<PAGE>().0.iter().map(|page| crc32fast::hash(page)))
 }
 
 /// Forwards the range-locking methods to the inner backend.
@@ -92,10 +92,10 @@ macro_rules! forward {
 }
 
 impl<B: StorageBackend> StorageBackend for Checked<B> {
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let damaged = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
-        self.file.read(offset, out).map_err(|error| match error.kind() {
-            io::ErrorKind::UnexpectedEof => {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        let damaged = |what: String| BackendError::Io(io::Error::new(io::ErrorKind::InvalidData, what));
+        self.file.read(offset, out).map_err(|error| match &error {
+            BackendError::Io(cause) if cause.kind() == io::ErrorKind::UnexpectedEof => {
                 damaged(format!("the file ends before its page at byte {offset}"))
             }
             _ => error,
@@ -107,25 +107,25 @@ impl<B: StorageBackend> StorageBackend for Checked<B> {
         }
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         lock(&self.sums).extend(sums(offset, data));
         self.file.write(offset, data)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         lock(&self.sums).split_off(&len);
         self.file.set_len(len)
     }
 
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.file.sync_data()
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 

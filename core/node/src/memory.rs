@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use redb::BackendError;
 use zipnet_link::host::lock;
 
 use crate::world::Disk;
@@ -154,27 +155,27 @@ impl File {
 }
 
 impl redb::StorageBackend for File {
-    fn len(&self) -> io::Result<u64> {
-        self.with(|file| file.current.len() as u64)
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.with(|file| file.current.len() as u64)?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let start = usize::try_from(offset).map_err(io::Error::other)?;
-        self.with(|file| out.copy_from_slice(&file.current[start..start + out.len()]))
+        Ok(self.with(|file| out.copy_from_slice(&file.current[start..start + out.len()]))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let len = usize::try_from(len).map_err(io::Error::other)?;
-        self.with(|file| file.current.resize(len, 0))
+        Ok(self.with(|file| file.current.resize(len, 0))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         lock(&self.folder.0).syncs += 1;
-        self.with(|file| file.synced.clone_from(&file.current))
+        Ok(self.with(|file| file.synced.clone_from(&file.current))?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let start = usize::try_from(offset).map_err(io::Error::other)?;
-        self.with(|file| file.current[start..start + data.len()].copy_from_slice(data))
+        Ok(self.with(|file| file.current[start..start + data.len()].copy_from_slice(data))?)
     }
 }

@@ -796,7 +796,7 @@ impl Machine for Journal {
     }
 
     fn snapshot(&self) -> Vec<u8> {
-        postcard::to_allocvec(&self.commands).expect("memory suffices")
+        postcard::to_vec(&self.commands).expect("memory suffices")
     }
 
     fn restore(&mut self, snapshot: &[u8], source: Source) -> Result<(), CorruptSnapshot> {

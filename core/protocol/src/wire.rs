@@ -25,8 +25,10 @@ pub mod ticks;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::convert::Infallible;
 use core::fmt;
 
+use postcard::BufferFull;
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 
@@ -288,30 +290,7 @@ fn to_bytes<T: Serialize>(value: &T, body: usize) -> Vec<u8> {
 /// If the value has a sequence of unknown length, or its `Serialize` fails.
 #[must_use]
 pub fn append<T: Serialize>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::serialize_with_flavor(value, Appending(bytes)).expect("failed to encode a value for the wire")
-}
-
-/// A postcard output that appends to a vector.
-struct Appending(Vec<u8>);
-
-impl Flavor for Appending {
-    type Output = Vec<u8>;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
-    }
+    postcard::serialize_with_flavor(value, bytes).expect("failed to encode a value for the wire")
 }
 
 fn from_bytes<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], kinds: u8) -> Result<T, DecodeError> {
@@ -357,25 +336,26 @@ struct Expected<'a>(&'a [u8]);
 
 impl<'a> Flavor for Expected<'a> {
     type Output = &'a [u8];
+    type PushError = BufferFull;
+    type FinalizeError = Infallible;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(&[byte]).ok_or(postcard::Error::SerializeBufferFull)?;
+    fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
+        self.0 = self.0.strip_prefix(&[byte]).ok_or(BufferFull)?;
         Ok(())
     }
 
     #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        let (next, rest) =
-            self.0.split_at_checked(bytes.len()).ok_or(postcard::Error::SerializeBufferFull)?;
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), BufferFull> {
+        let (next, rest) = self.0.split_at_checked(bytes.len()).ok_or(BufferFull)?;
         if !core::ptr::eq(next, bytes) && next != bytes {
-            return Err(postcard::Error::SerializeBufferFull);
+            return Err(BufferFull);
         }
         self.0 = rest;
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<&'a [u8]> {
+    fn finalize(self) -> Result<&'a [u8], Infallible> {
         Ok(self.0)
     }
 }

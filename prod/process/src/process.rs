@@ -60,7 +60,6 @@ const LAST_FATES: Duration = Duration::from_millis(200);
 const LAST_ANSWERS: Duration = Duration::from_millis(50);
 
 /// The entry point of a node's binary.
-#[must_use]
 pub fn main(role: Role) -> process::ExitCode {
     let code = match flags::parse(flags::command(role)) {
         Ok(matches) => act(role, &matches, &platform::trust()),

@@ -113,6 +113,7 @@ fn secret_of(name: &str) -> String {
     UniqueId::from_text(&format!("the secret of {name} in this test")).to_string()
 }
 
+#[expect(clippy::result_large_err, reason = "it is an item of a reader")]
 async fn next(reader: &mut Reader) -> Result<Broadcast, Doubt> {
     tokio::time::timeout(PATIENCE, reader.next())
         .await

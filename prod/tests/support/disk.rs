@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use redb::backends::{FileBackend, InMemoryBackend};
-use redb::{ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
+use redb::{BackendError, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 use zipnet_node::consensus::codec;
 use zipnet_node::consensus::types::Vote;
 use zipnet_node::world::Disk;
@@ -177,25 +177,25 @@ impl TestFile {
 }
 
 impl StorageBackend for TestFile {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.file.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.file.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.image(|image| image.pending.push(Write::Len(len)));
         self.file.set_len(len)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.image(|image| image.pending.push(Write::Bytes(offset, data.to_vec())));
         self.file.write(offset, data)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let count = self.image(|image| image.pending.len());
         // Between 4 and 20 ms, never the same twice in a row.
         let delay = Duration::from_millis(4 + self.image(|image| image.syncs * 7 % 17));
@@ -220,7 +220,7 @@ impl StorageBackend for TestFile {
         Ok(())
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.file.close()
     }
 }

@@ -1,7 +1,6 @@
 //! A database file whose syncs are reported to [`zipnet_transport::activity`].
 
 use core::ops::Bound;
-use std::io;
 
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
@@ -12,28 +11,28 @@ pub(crate) struct Counted(pub(crate) FileBackend);
 
 #[deny(clippy::missing_trait_methods, reason = "a default method would leave the file unlocked")]
 impl StorageBackend for Counted {
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         report(Activity::Synced);
         self.0.sync_data()
     }
 
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.0.close()
     }
 

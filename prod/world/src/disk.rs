@@ -223,11 +223,11 @@ impl Disk for Folder {
         if !self.exists(name)? {
             // A power failure while redb makes its first pages would leave a file that it cannot read.
             self.0.replace(name, |file| {
-                let backend = FileBackend::new(file).map_err(io::Error::other)?;
+                let backend = FileBackend::new(file);
                 redb::Builder::new().create_with_backend(backend).map(drop).map_err(io::Error::other)
             })?;
         }
-        FileBackend::new(self.0.open_file(name)?).map_err(io::Error::other)
+        Ok(FileBackend::new(self.0.open_file(name)?))
     }
 
     fn open_counted(&self, name: &str) -> io::Result<impl redb::StorageBackend> {

@@ -9,7 +9,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use redb::{Database, StorageBackend};
+use redb::{BackendError, Database, StorageBackend};
 use zipnet_node::consensus::OpenError;
 use zipnet_node::integrity;
 
@@ -57,14 +57,14 @@ fn before(end: u64, offset: u64, len: usize) -> usize {
 }
 
 impl StorageBackend for Overlay {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.changes().len)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let changes = self.changes();
         if before(changes.len, offset, out.len()) < out.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(io::ErrorKind::UnexpectedEof.into()));
         }
         let (stored, added) = out.split_at_mut(before(changes.file_len, offset, out.len()));
         self.file.read_exact_at(stored, offset)?;
@@ -78,7 +78,7 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let mut changes = self.changes();
         changes.len = len;
         changes.file_len = changes.file_len.min(len);
@@ -88,11 +88,11 @@ impl StorageBackend for Overlay {
         Ok(())
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.changes().writes.push((offset, data.to_vec()));
         Ok(())
     }
@@ -118,7 +118,7 @@ mod tests {
         assert_eq!(read(0, 8).unwrap(), b"a1245fgh");
         assert_eq!(read(2, 2).unwrap(), b"24");
         assert_eq!(read(6, 2).unwrap(), b"gh");
-        assert_eq!(read(7, 2).unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
+        assert_eq!(io::Error::from(read(7, 2).unwrap_err()).kind(), io::ErrorKind::UnexpectedEof);
         overlay.set_len(4).unwrap();
         overlay.set_len(9).unwrap();
         assert_eq!(read(0, 9).unwrap(), b"a124\0\0\0\0\0");

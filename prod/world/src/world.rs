@@ -70,7 +70,6 @@ impl<D> fmt::Debug for RealWorld<D> {
 ///
 /// This is [`zipnet_node::node::run`], instantiated once here. Each crate that calls the generic function compiles
 /// consensus and the database again, which takes minutes.
-#[must_use]
 pub fn run(
     world: RealWorld,
     config: Config,

@@ -1,6 +1,6 @@
 //! Line charts as SVG.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// The size of one chart, with its title and legend.
 const WIDTH: usize = 640;
@@ -70,7 +70,7 @@ impl Chart {
         (format!("{:.1}", 70.0 + 540.0 * x / self.x.end), format!("{:.1}", 350.0 - 300.0 * y / self.y.end))
     }
 
-    fn draw(&self) -> Markup {
+    fn draw(&self) -> Html {
         let ticks = (0..=INTERVALS).map(|tick| f64::from(tick) / f64::from(INTERVALS));
         // A legend entry takes a sample of the line, and about seven units per letter.
         let lefts = self.curves.iter().scan(40, |left, curve| {
@@ -93,7 +93,7 @@ impl Chart {
     }
 
     /// Draws a curve, and its legend entry at `left`.
-    fn draw_curve(&self, curve: &Curve, left: usize) -> Markup {
+    fn draw_curve(&self, curve: &Curve, left: usize) -> Html {
         let (dashes, fill) = if curve.dashed { ("6 4", "white") } else { ("none", curve.color) };
         let positions = Vec::from_iter(curve.points.iter().map(|point| self.position(point.x, point.y)));
         let line = Vec::from_iter(positions.iter().map(|(x, y)| format!("{x},{y}"))).join(" ");

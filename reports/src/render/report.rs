@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use sha2::{Digest as _, Sha256};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
 
@@ -73,7 +73,7 @@ pub struct Report {
     runs: BTreeMap<(String, bool), BTreeMap<Option<String>, Runs>>,
     failures: Clusters,
     /// The smallest run of each cluster, or why it is not drawn.
-    diagrams: BTreeMap<Alike, Result<Markup, String>>,
+    diagrams: BTreeMap<Alike, Result<Html, String>>,
     /// What each property has checked, by its name.
     properties: BTreeMap<String, Checked>,
     /// The text of each scenario file.
@@ -222,7 +222,7 @@ impl Report {
                     .ok_or("the event of the failure is missing")?;
                 Ok(diagram::draw(&events, end))
             });
-            len += drawn.as_ref().map_or(0, |drawn| drawn.0.len());
+            len += drawn.clone().map_or(0, |drawn| drawn.into_string().len());
             self.diagrams.insert(alike.clone(), drawn);
         }
     }
@@ -293,15 +293,16 @@ impl Report {
         page(&format!("zipnet scenarios: {outcome}"), &body, None)
     }
 
-    fn anonymity(&self) -> Markup {
+    fn anonymity(&self) -> Html {
         let rows = html! {
             @for (scenario, (_, runs)) in self.scenarios.iter().filter_map(|scenario| Some((scenario, self.runs_of(scenario)?))) {
                 @let crowds = &runs.spreads.crowds;
                 (crowds.row(&format!("{} ({})", scenario.title, counted(crowds.samples(), "round")), false))
             }
         };
+        let has_rows = !rows.clone().into_string().is_empty();
         html! {
-            @if !rows.0.is_empty() {
+            @if has_rows {
                 section {
                     h2 { "Anonymity of rounds" }
                     p {
@@ -315,7 +316,7 @@ impl Report {
         }
     }
 
-    fn determinism(&self, runs: u64, repeated: u64) -> Markup {
+    fn determinism(&self, runs: u64, repeated: u64) -> Html {
         html! {
             section {
                 h2 { "Determinism" }
@@ -336,7 +337,7 @@ impl Report {
         }
     }
 
-    fn scenario(&self, scenario: &ScenarioResult) -> Markup {
+    fn scenario(&self, scenario: &ScenarioResult) -> Html {
         let runs = self.runs_of(scenario).map(|(_, runs)| runs);
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
@@ -426,7 +427,7 @@ impl Report {
 }
 
 /// Wraps `body` in a document whose content security policy allows only `script`.
-fn page(title: &str, body: &Markup, script: Option<&str>) -> String {
+fn page(title: &str, body: &Html, script: Option<&str>) -> String {
     let allowed =
         script.map(|script| format!("; script-src 'sha256-{}'", STANDARD.encode(Sha256::digest(script))));
     let page = html! {
@@ -437,15 +438,15 @@ fn page(title: &str, body: &Markup, script: Option<&str>) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="Content-Security-Policy" content={ "default-src 'none'; style-src 'unsafe-inline'" (allowed.unwrap_or_default()) };
                 title { (title) }
-                style { (PreEscaped(include_str!("report.css"))) (PreEscaped(diagram::style())) }
+                style { (Html::from_already_escaped_const(include_str!("report.css"))) (Html::from_already_escaped(diagram::style())) }
             }
             body {
                 (diagram::definitions()) (body)
-                @if let Some(script) = script { script type="module" { (PreEscaped(script)) } }
+                @if let Some(script) = script { script type="module" { (Html::from_already_escaped(script.to_owned())) } }
             }
         }
     };
-    // Markup is escaped, but control characters and changes of direction would still act.
+    // Html is escaped, but control characters and changes of direction would still act.
     page.into_string().split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 
@@ -457,11 +458,11 @@ fn noticed(events: &Events<'_>, verdict: Verdict, failure: &Failure) -> Option<(
     Some((if is_cause { End::Caused(last) } else { End::After { last, focus: focus.place } }, focus))
 }
 
-fn verbatim(text: &str) -> Markup {
+fn verbatim(text: &str) -> Html {
     html! { pre { @for line in text.lines() { (printable(&line.replace('\t', "    "))) "\n" } } }
 }
 
-fn not_modeled() -> Markup {
+fn not_modeled() -> Html {
     html! {
         section {
             h2 { "What the simulation does not model" }
@@ -474,7 +475,7 @@ fn not_modeled() -> Markup {
 
 /// The steps as bars over the time of a run: from the median beginning to the median end, and thin lines to the
 /// extremes.
-fn procedure(stages: &[Stage]) -> Markup {
+fn procedure(stages: &[Stage]) -> Html {
     let end =
         stages.iter().flat_map(|stage| stage.ended.iter().chain(&stage.started)).max().copied().unwrap_or(0);
     let has_pauses = stages.iter().any(|stage| stage.pause.is_some());
@@ -510,7 +511,7 @@ fn procedure(stages: &[Stage]) -> Markup {
     }
 }
 
-fn expectations(scenario: &ScenarioResult, runs: Option<&Runs>) -> Markup {
+fn expectations(scenario: &ScenarioResult, runs: Option<&Runs>) -> Html {
     let is_empty =
         scenario.sometimes.is_empty() && scenario.thresholds.is_empty() && scenario.faults.is_empty();
     let seen = |what: &str, seen: &Seen, first: Option<&u64>| {

@@ -15,7 +15,6 @@ use crate::defect::Defects;
 pub mod defect;
 
 /// Runs a node until it is stopped, refused or broken, like [`node::run`].
-#[must_use]
 // Inlining would make the calling crate instantiate the node.
 #[inline(never)]
 pub fn run(

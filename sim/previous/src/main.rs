@@ -42,7 +42,7 @@ fn by_json<T: DeserializeOwned>(value: &impl Serialize) -> T {
 
 /// Converts to the other release's type of the same name, as its nodes would receive it.
 fn by_wire<T: DeserializeOwned>(value: &impl Serialize) -> T {
-    let bytes = postcard::to_allocvec(value).expect("it is plain data");
+    let bytes = postcard::to_vec(value).expect("it is plain data");
     let name = std::any::type_name::<T>();
     postcard::from_bytes(&bytes)
         .unwrap_or_else(|error| panic!("the releases encode {name} differently: {error}"))

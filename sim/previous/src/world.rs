@@ -190,26 +190,26 @@ impl old::Disk for Old<SimDisk> {
 
 impl old_redb::StorageBackend for Old<SimBackend> {
     fn len(&self) -> io::Result<u64> {
-        self.0.len()
+        Ok(self.0.len()?)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.0.read(offset, out)
+        Ok(self.0.read(offset, out)?)
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        Ok(self.0.set_len(len)?)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.write(offset, data)
+        Ok(self.0.write(offset, data)?)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        Ok(self.0.sync_data()?)
     }
 
     fn close(&self) -> io::Result<()> {
-        self.0.close()
+        Ok(self.0.close()?)
     }
 }

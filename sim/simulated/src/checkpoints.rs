@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_secs(5);
 pub(super) async fn send(handle: Handle, secret: String, process: u64) {
     let identity = identity_of(&secret);
     let origin = Origin::Audit { node: identity.peer(), process, file: 0 };
-    for size in 1.. {
+    for size in 1..u64::MAX {
         let checkpoint = Checkpoint { origin, tree: Tree { size, ..Tree::of([]) } };
         handle.show_checkpoint(checkpoint, checkpoint.sign(&identity));
         SimRuntime::sleep(EVERY).await;

@@ -579,7 +579,7 @@ impl Site for Machines {
 
     fn left_on_disk(&self, node: NodeId) -> Result<Option<String>, String> {
         let left = self.get(node).host.platter().names();
-        Ok(Some(left.join(", ")).filter(|_| !left.is_empty()))
+        Ok((!left.is_empty()).then(|| left.join(", ")))
     }
 
     fn scan_for_keys(&self, node: NodeId) -> Later<Judged> {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use redb::BackendError;
 use zipnet_node::world::Disk;
 use zipnet_reports_format::trace::DISK_IS_SOUND;
 use zipnet_scenarios_values::words::{Aspect, Concern, Damage};
@@ -400,15 +401,15 @@ impl SimBackend {
 }
 
 impl redb::StorageBackend for SimBackend {
-    fn len(&self) -> io::Result<u64> {
-        self.disk.act(|state| Ok(state.file(&self.name)?.len()))
+    fn len(&self) -> Result<u64, BackendError> {
+        Ok(self.disk.act(|state| Ok(state.file(&self.name)?.len()))?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.disk.act(|state| state.file(&self.name)?.read(offset, out))
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
+        Ok(self.disk.act(|state| state.file(&self.name)?.read(offset, out))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.act(|state, file| {
             state.room(len > file.len())?;
             state.counts.writes += 1;
@@ -419,9 +420,10 @@ impl redb::StorageBackend for SimBackend {
             file.set_len(len);
             Ok(())
         })
+        .map_err(BackendError::Io)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.act(|state, file| {
             let len = u64::try_from(data.len()).expect("lengths fit 64 bits");
             state.room(offset.saturating_add(len) > file.len())?;
@@ -439,9 +441,10 @@ impl redb::StorageBackend for SimBackend {
             file.write(offset, data);
             state.power()
         })
+        .map_err(BackendError::Io)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.act(|state, file| {
             state.room(false)?;
             state.sync(&self.name, file)?;
@@ -450,13 +453,15 @@ impl redb::StorageBackend for SimBackend {
             }
             Ok(())
         })
+        .map_err(BackendError::Io)
     }
 
-    fn close(&self) -> io::Result<()> {
+    fn close(&self) -> Result<(), BackendError> {
         self.act(|_, file| {
             file.opened = false;
             Ok(())
         })
+        .map_err(BackendError::Io)
     }
 }
 

@@ -44,8 +44,7 @@ pub(super) fn parse_key(text: &str) -> Option<[u8; 32]> {
         return None;
     }
     let mut key = [0; 32];
-    for (byte, digits) in key.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        let [high, low] = digits else { return None };
+    for (byte, [high, low]) in key.iter_mut().zip(text.as_bytes().as_chunks().0) {
         let high = char::from(*high).to_digit(16)?;
         let low = char::from(*low).to_digit(16)?;
         *byte = u8::try_from(high << 4 | low).ok()?;

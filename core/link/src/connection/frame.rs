@@ -36,7 +36,7 @@ use zipnet_core::signatures::attestation::{EVIDENCE_BYTES_MAX, QUOTE_BYTES_MAX};
 use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::signatures::descriptor::{OPERATORS_MAX, Statement};
 use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, Role, StoreId, UniqueId};
-use zipnet_core::wire::{SERVERS_MAX, is_canonical};
+use zipnet_core::wire::{SERVERS_MAX, append, is_canonical};
 pub use zipnet_facts::{Farewell, Refusal};
 
 use crate::committee::consensus::MEMBERS_MAX;
@@ -580,7 +580,7 @@ impl Frame {
 }
 
 fn body<T: Serialize>(kind: u8, value: &T) -> Vec<u8> {
-    postcard::to_extend(value, vec![FRAME_VERSION, kind]).expect("failed to encode a frame")
+    append(value, vec![FRAME_VERSION, kind])
 }
 
 /// What becomes of the bytes after a frame's last known field.
@@ -595,7 +595,7 @@ fn fields<'a, T: Deserialize<'a> + Serialize>(bytes: &'a [u8], trailing: Trailin
         Ok((_, [_, ..])) if trailing == Trailing::Refused => Err(FrameError::Trailing),
         Ok((value, unknown)) if is_canonical(&value, &bytes[..bytes.len() - unknown.len()]) => Ok(value),
         Ok(_) => Err(FrameError::Body),
-        Err(postcard::Error::DeserializeUnexpectedEnd) => Err(FrameError::Truncated),
+        Err(postcard::DeserializerError::Decode(postcard::DecodeError::Pop(_))) => Err(FrameError::Truncated),
         Err(_) => Err(FrameError::Body),
     }
 }

@@ -5,7 +5,7 @@
 
 use std::io;
 
-use redb::{Database, ReadableDatabase, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 use zipnet_core::aggregator::TrustedServers;
 use zipnet_core::types::id::{PeerId, UniqueId};
 

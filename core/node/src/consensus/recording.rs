@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase};
+use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase, ReadableTable as _};
 use zipnet_core::types::id::RaftId;
 
 use super::OpenError;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use redb::{Database, ReadableDatabase};
+use redb::{Database, ReadableDatabase, ReadableTable as _};
 use zipnet_core::types::id::RaftId;
 
 use super::database::{META, check, is_kind, open_file, stored_entry};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use redb::{Database, ReadableDatabase, TableDefinition};
+use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 use zipnet_core::committee::first_snapshot;
 use zipnet_core::types::id::{GroupId, PeerId, RaftId, StoreId};
 use zipnet_facts::ExitCode;

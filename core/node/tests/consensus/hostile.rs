@@ -107,7 +107,7 @@ fn what_is_refused_leaves_no_vote_behind_in_whoever_is_about_to_found_a_group() 
         let append = |entries, commit| Request::Append { vote: leads, prev: None, entries, commit };
         let first = || membership(1, 0, &[1, 2, 3]);
         let nowhere = SnapshotMeta { last_log_id: None, last_membership: StoredMembership::default() };
-        let rounds = Bytes::from(postcard::to_allocvec(&[vec![1_u8]]).expect("memory suffices"));
+        let rounds = Bytes::from(postcard::to_vec(&[vec![1_u8]]).expect("memory suffices"));
         let liars = [
             // Logs that no honest leader sends: a second membership before the first is committed, and a commit id that
             // is not in the log.
@@ -761,7 +761,7 @@ fn any_request(random: &mut Random, node: &Node, ids: &BTreeMap<u64, LogId>) -> 
             let voters: Vec<u64> = (1..=1 + random.below(3)).collect();
             let meta = meta_since(last, Some(since), members(&voters));
             let commands: Vec<Vec<u8>> = (0..random.below(7)).map(|byte| vec![byte as u8]).collect();
-            Request::Snapshot(vote, meta, postcard::to_allocvec(&commands).expect("memory suffices").into())
+            Request::Snapshot(vote, meta, postcard::to_vec(&commands).expect("memory suffices").into())
         }
         16 | 17 => {
             let ballot =
@@ -923,6 +923,6 @@ fn meta_since(last: LogId, since: Option<LogId>, members: Membership) -> Snapsho
 }
 
 fn snapshot(vote: Vote, last: LogId, members: Membership, commands: &[Vec<u8>]) -> Request {
-    let bytes = postcard::to_allocvec(commands).expect("memory suffices");
+    let bytes = postcard::to_vec(commands).expect("memory suffices");
     Request::Snapshot(vote, meta(last, members), bytes.into())
 }

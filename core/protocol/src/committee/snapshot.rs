@@ -79,8 +79,8 @@ pub fn first_snapshot(voters: BTreeSet<PeerId>, retired: BTreeSet<PeerId>) -> Ve
 /// The encoding of a state, followed by that of its series if it has one.
 pub(super) fn encode(state: &impl Serialize, series: Option<&impl Serialize>) -> Vec<u8> {
     let bytes = match series {
-        None => postcard::to_allocvec(state),
-        Some(series) => postcard::to_allocvec(&(state, series)),
+        None => postcard::to_vec(state),
+        Some(series) => postcard::to_vec(&(state, series)),
     };
     bytes.expect("failed to encode the committee's snapshot")
 }

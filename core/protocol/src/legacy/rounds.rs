@@ -138,7 +138,7 @@ mod tests {
 
     /// The types of format 1 can only be decoded.
     fn from_fields<T: serde::de::DeserializeOwned>(fields: &impl serde::Serialize) -> T {
-        decode(&postcard::to_allocvec(fields).expect("it is plain data")).expect("the fields fit")
+        decode(&postcard::to_vec(fields).expect("it is plain data")).expect("the fields fit")
     }
 
     fn signature(record: Digest, server: PeerId, key: &Identity) -> Command {

@@ -81,7 +81,7 @@ fn expand_fields(params: &RoundParams, fields: &[u8]) -> Option<Vec<u8>> {
     let mut message = Vec::with_capacity(sizes.into_iter().fold(0, usize::saturating_add));
     message.extend_from_slice(&[WIRE_VERSION, RECORD]);
     message.extend_from_slice(leading);
-    let mut message = postcard::to_extend(&params.vector_bytes(), message).ok()?;
+    let mut message = super::append(&params.vector_bytes(), message);
     let start = message.len();
     message.resize(start.checked_add(params.vector_bytes())?, 0);
 

@@ -7,7 +7,7 @@ use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::types::bitmap::Bitmap;
 
 fn encode(bitmap: &Bitmap) -> Vec<u8> {
-    postcard::to_allocvec(bitmap).expect("a bitmap is encoded")
+    postcard::to_vec(bitmap).expect("a bitmap is encoded")
 }
 
 #[test]

@@ -71,14 +71,14 @@ fn lists_out_of_order_are_refused() {
     let twice = vec![good[0].clone(), good[0].clone()];
     assert_eq!(try_parts(twice), Err(Disordered));
     // Decoding checks the order too, because snapshots contain registries.
-    let bytes = postcard::to_allocvec(&(RegistryVersion(1), Counter(1), swapped)).expect("it is encoded");
+    let bytes = postcard::to_vec(&(RegistryVersion(1), Counter(1), swapped)).expect("it is encoded");
     assert!(postcard::from_bytes::<ClientRegistry>(&bytes).is_err());
 }
 
 #[test]
 fn a_registry_survives_its_encoding() {
     let registry = registry(9);
-    let bytes = postcard::to_allocvec(&registry).expect("it is encoded");
+    let bytes = postcard::to_vec(&registry).expect("it is encoded");
     let back: ClientRegistry = postcard::from_bytes(&bytes).expect("it was just encoded");
     assert_eq!(back, registry);
     assert_eq!(back.bundles(), registry.bundles());

@@ -167,7 +167,7 @@ fn a_stored_series_is_continued_to_the_same_state() {
         world.finish();
         let entries = (0..).zip(world.log.clone()).skip(from).collect();
         let stored: Stored = (snapshot, entries, world.server(0).committee().previous().state);
-        std::fs::write(path, postcard::to_allocvec(&stored).unwrap()).unwrap();
+        std::fs::write(path, postcard::to_vec(&stored).unwrap()).unwrap();
     }
     let (snapshot, entries, state): Stored = postcard::from_bytes(&std::fs::read(path).unwrap()).unwrap();
     let mut committee = empty_committee();

@@ -1,6 +1,6 @@
 //! The status page for browsers: read-only, without scripts, and made of the same data as `/status` and `/nodes`.
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use zipnet_core::types::id::Role;
 use zipnet_node::status::{Diagnostic, NodeStatus, Nodes, Status, View};
 
@@ -19,7 +19,7 @@ pub(super) fn render(view: &View, status: &Status, nodes: &Nodes) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta http-equiv="refresh" content=(REFRESH_S);
                 title { (state) ": " (status.role) " of " (status.instance) }
-                style { (PreEscaped(include_str!("page.css"))) }
+                style { (Html::from_already_escaped_const(include_str!("page.css"))) }
             }
             body {
                 header {
@@ -43,13 +43,13 @@ pub(super) fn render(view: &View, status: &Status, nodes: &Nodes) -> String {
     page.into_string()
 }
 
-fn matters(class: &str, matters: &[Diagnostic]) -> Markup {
+fn matters(class: &str, matters: &[Diagnostic]) -> Html {
     html! {
         @for matter in matters { p .matter.(class) { strong { (matter.name) } (matter.text) } }
     }
 }
 
-fn facts(view: &View, status: &Status) -> Markup {
+fn facts(view: &View, status: &Status) -> Html {
     let fact = |name: &str, value: String, detail: String| {
         html! {
             div { dt { (name) } dd { (value) small .quiet { (detail) } } }
@@ -79,7 +79,7 @@ fn facts(view: &View, status: &Status) -> Markup {
     }
 }
 
-fn node_table(nodes: &Nodes, me: &str) -> Markup {
+fn node_table(nodes: &Nodes, me: &str) -> Html {
     html! {
         @if !nodes.nodes.is_empty() {
             h2 { "Nodes" }
@@ -99,7 +99,7 @@ fn node_table(nodes: &Nodes, me: &str) -> Markup {
     }
 }
 
-fn rounds(view: &View) -> Markup {
+fn rounds(view: &View) -> Html {
     html! {
         @if !view.records.is_empty() {
             h2 { "Recent rounds" }

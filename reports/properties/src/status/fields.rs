@@ -197,7 +197,7 @@ fn check_log(
         Awaits::LongerDeadline => (open.round, Stage::Nothing),
         Awaits::Partials(_) => (open.round, Stage::Partials),
     });
-    let truth = Some((opening.round, opening.stage)).filter(|_| opening.stage != Stage::Nothing);
+    let truth = (opening.stage != Stage::Nothing).then_some((opening.round, opening.stage));
     same("the open round and what it waits for", &shown, &truth)?;
     let Some(open) = &view.open else { return Ok(()) };
     same("the roster", &view.roster, &opening.roster)?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::failures::found;
 use super::{NOTHING_LEFT_BEHIND, Report, label};
@@ -41,7 +41,7 @@ impl Report {
         self.causes(scenario).flat_map(|(.., failure)| in_short(failure)).collect()
     }
 
-    pub(super) fn causes_in_full(&self, scenario: &ScenarioResult) -> Markup {
+    pub(super) fn causes_in_full(&self, scenario: &ScenarioResult) -> Html {
         let source = self.sources.get(&scenario.scenario).map_or("", String::as_str);
         html! {
             @for (_, seed, failure) in self.causes(scenario).take(FULL_MAX) {
@@ -52,7 +52,7 @@ impl Report {
     }
 
     /// The causes in a cluster, if it has several. A run of the scenario `example` follows.
-    pub(super) fn causes_in_cluster(&self, cluster: &Alike, example: &str) -> Markup {
+    pub(super) fn causes_in_cluster(&self, cluster: &Alike, example: &str) -> Html {
         let causes = Vec::from_iter(self.scenarios.iter().flat_map(|scenario| {
             let own = self.causes(scenario).filter(|(alike, ..)| *alike == cluster);
             own.map(|(.., failure)| (&scenario.name, in_short(failure)))

@@ -1,6 +1,6 @@
 //! Renders the detail of a failure, which is text for a terminal. Its table becomes one that fits any width.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::verbatim;
 use crate::words::printable;
@@ -8,7 +8,7 @@ use crate::words::printable;
 /// How the line above the table of settings begins.
 const HEADING: &str = "what the running nodes use";
 
-pub(super) fn render(detail: &str) -> Markup {
+pub(super) fn render(detail: &str) -> Html {
     let lines: Vec<_> = detail.lines().collect();
     let Some(heading) = lines.iter().position(|line| line.starts_with(HEADING)) else {
         return verbatim(detail);

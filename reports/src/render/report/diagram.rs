@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::Seconds;
 use crate::events::{Events, Fate, Message};
@@ -51,7 +51,7 @@ impl End {
 }
 
 /// Draws the overview and the close-up of a run. `end` must be one of its events.
-pub(super) fn draw(events: &Events<'_>, end: End) -> Markup {
+pub(super) fn draw(events: &Events<'_>, end: End) -> Html {
     let (last, causes, focused) = match end {
         End::Caused(place) => (place, events.causes(place), Vec::new()),
         End::Moment(place) => (place, Vec::new(), Vec::new()),
@@ -89,7 +89,7 @@ pub(super) fn style() -> String {
 }
 
 /// The SVG definitions that all diagrams of a page share.
-pub(super) fn definitions() -> Markup {
+pub(super) fn definitions() -> Html {
     html! {
         svg class="definitions" aria-hidden="true" {
             pattern id="hatch" width="5" height="5" patternUnits="userSpaceOnUse" patternTransform="rotate(45)" {
@@ -135,7 +135,7 @@ struct Diagram<'d, 'a> {
 
 impl Diagram<'_, '_> {
     /// Draws the overview, in which time runs to the right across the width of the page.
-    fn whole(&self) -> Markup {
+    fn whole(&self) -> Html {
         let end = self.nanos(self.last);
         let share = |nanos: u64| percent(nanos, end);
         let top = |lane: usize| (lane + 2) * ROW;
@@ -196,7 +196,7 @@ impl Diagram<'_, '_> {
     }
 
     /// Draws the close-up, in which time runs down, with a row for each event.
-    fn close_up(&self) -> Markup {
+    fn close_up(&self) -> Html {
         let (right, bottom) = (MARGIN + self.involved.len() * LANE, HEAD + self.rows.len() * ROW);
         let said = |place: usize, letters: usize| {
             let event = &self.events.all()[place];
@@ -268,7 +268,7 @@ impl Diagram<'_, '_> {
         }
     }
 
-    fn message(&self, message: &Message<'_>, end: usize, light: &str) -> Markup {
+    fn message(&self, message: &Message<'_>, end: usize, light: &str) -> Html {
         html! {
             @if let Some((from, to)) = self.x(message.from).zip(self.x(message.to)) {
                 path class={ "message" @if message.fate == Fate::Dropped(end) { " lost" } (light) }

@@ -3,7 +3,7 @@
 use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Report, capitalized};
 use crate::words::{counted, time};
@@ -90,6 +90,6 @@ impl Report {
     }
 }
 
-pub(super) fn paragraphs(lines: &[String]) -> Markup {
+pub(super) fn paragraphs(lines: &[String]) -> Html {
     html! { @for line in lines { p { (capitalized(line)) "." } } }
 }

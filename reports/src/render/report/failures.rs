@@ -1,6 +1,6 @@
 //! The first section of a report: each cluster of failures, with its smallest run.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::overview::url;
 use super::{Report, detail, label, verbatim};
@@ -9,7 +9,7 @@ use crate::render::cluster::{Alike, Cluster, Clusters, Example};
 use crate::words::{counted, one_line, printable};
 
 impl Report {
-    pub(super) fn failed(&self) -> Markup {
+    pub(super) fn failed(&self) -> Html {
         let clusters = self.unexpected();
         let mut failing = clusters.by_size();
         failing.sort_by_key(|(alike, _)| clusters.trend(alike));
@@ -47,7 +47,7 @@ impl Report {
     }
 
     /// Only the first cluster shows its diagram at once, so that the others are not far below.
-    fn cluster(&self, clusters: &Clusters, alike: &Alike, cluster: &Cluster, is_first: bool) -> Markup {
+    fn cluster(&self, clusters: &Clusters, alike: &Alike, cluster: &Cluster, is_first: bool) -> Html {
         let Example { scenario, seed, failure, .. } = &cluster.smallest;
         let name = self.scenarios.iter().find(|it| it.scenario == *scenario).map_or(scenario, |it| &it.name);
         let (key, others) = ((scenario.clone(), *seed), cluster.scenarios.len() - 1);
@@ -82,7 +82,7 @@ fn described(alike: &Alike) -> String {
 }
 
 /// `source` is the text of the scenario.
-pub(super) fn found(failure: &Failure, source: &str) -> Markup {
+pub(super) fn found(failure: &Failure, source: &str) -> Html {
     html! {
         p { "Expected: " (printable(&one_line(&failure.sentence))) }
         p { "Found after " (failure.at_s) " s" @if let Some(node) = &failure.node { ", on " (printable(node)) } ":" }
@@ -97,7 +97,7 @@ pub(super) fn found(failure: &Failure, source: &str) -> Markup {
 }
 
 /// The lines of the scenario around the one that failed. A property that is always on has none.
-fn excerpt(failure: &Failure, source: &str) -> Markup {
+fn excerpt(failure: &Failure, source: &str) -> Html {
     let around = failure.line.saturating_sub(3)..=failure.line.saturating_add(1);
     let lines = (1..).zip(source.lines()).filter(|(number, _)| around.contains(number));
     html! {

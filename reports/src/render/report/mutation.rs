@@ -1,11 +1,11 @@
 //! The table of what `--mutate` has found in a scenario.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::mutation::{MutantOutcome, MutatedStep, Need};
 
 /// Nothing if the scenario was not mutated.
-pub(super) fn mistakes(steps: &[MutatedStep]) -> Markup {
+pub(super) fn mistakes(steps: &[MutatedStep]) -> Html {
     let needs = Vec::from_iter(steps.iter().map(|step| step.need));
     html! {
         @if !steps.is_empty() {
@@ -16,7 +16,7 @@ pub(super) fn mistakes(steps: &[MutatedStep]) -> Markup {
     }
 }
 
-fn of_step(step: &MutatedStep) -> Markup {
+fn of_step(step: &MutatedStep) -> Html {
     let has_failed = step.need == Need::Unverified || step.without_verdict().next().is_some();
     html! {
         details open[has_failed] {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::diagram::{class, percent};
 use crate::events::{Event, Events};
@@ -45,7 +45,7 @@ impl<'n, 'a> Navigation<'n, 'a> {
     }
 
     /// The buttons are disabled until the script runs.
-    pub(super) fn steps(&self, result: Option<&RunResult>) -> Markup {
+    pub(super) fn steps(&self, result: Option<&RunResult>) -> Html {
         let steps = result.iter().flat_map(|result| &result.steps);
         let says: BTreeMap<_, _> = steps.map(|step| (step.id.as_str(), step.say.as_str())).collect();
         html! {
@@ -69,7 +69,7 @@ impl<'n, 'a> Navigation<'n, 'a> {
     }
 
     /// A slider over a drawing of the steps, rounds and faults.
-    pub(super) fn axis(&self) -> Markup {
+    pub(super) fn axis(&self) -> Html {
         let end = self.nanos(self.last);
         let bar = |class: &str, row: usize, (from, to): (usize, usize)| {
             let (start, lasts) = (self.nanos(from), self.nanos(to).saturating_sub(self.nanos(from)));

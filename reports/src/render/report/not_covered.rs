@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::Report;
 use crate::words::{counted_len, markdown};
@@ -94,7 +94,7 @@ impl<'a> Occurrence<'a> {
         self.subjects.join(if has_commas { "; " } else { ", " })
     }
 
-    fn to_html(&self) -> Markup {
+    fn to_html(&self) -> Html {
         let links = html! {
             @for (index, name) in self.names().enumerate() {
                 @if index > 0 { ", " }
@@ -138,7 +138,7 @@ impl Report {
         scenario.not_covered.iter().chain(self.added_warnings.get(&scenario.scenario).into_iter().flatten())
     }
 
-    pub(super) fn not_covered_html(&self) -> Markup {
+    pub(super) fn not_covered_html(&self) -> Html {
         let groups = self.not_covered();
         html! {
             @if !groups.is_empty() {

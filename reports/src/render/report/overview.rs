@@ -5,7 +5,7 @@
 
 use core::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Report, class};
 use crate::words::{counted, time};
@@ -33,7 +33,7 @@ impl Checked {
 
 impl Report {
     /// How many scenarios passed and failed, as the filters of the page.
-    pub(super) fn totals(&self) -> Markup {
+    pub(super) fn totals(&self) -> Html {
         let passed = self.scenarios.iter().filter(|scenario| has_passed(scenario)).count();
         let all = self.scenarios.len();
         html! {
@@ -55,7 +55,7 @@ impl Report {
     }
 
     /// A row for each scenario, the failed ones first.
-    pub(super) fn overview(&self) -> Markup {
+    pub(super) fn overview(&self) -> Html {
         html! {
             section {
                 h2 { "Scenarios" }
@@ -87,7 +87,7 @@ impl Report {
     }
 
     /// A row for each property. Those that were not violated are folded.
-    pub(super) fn properties(&self) -> Markup {
+    pub(super) fn properties(&self) -> Html {
         let failures = self.unexpected();
         let violations = |name: &str| -> u64 {
             let of_it = failures.by_size().into_iter().filter(|(alike, _)| alike.property == name);
@@ -126,7 +126,7 @@ impl Report {
         }
     }
 
-    pub(super) fn failed_seeds(&self, scenario: &ScenarioResult) -> Markup {
+    pub(super) fn failed_seeds(&self, scenario: &ScenarioResult) -> Html {
         html! {
             @if let Some((_, runs)) = self.runs_of(scenario).filter(|(_, runs)| !runs.failed.is_empty()) {
                 small {
@@ -139,7 +139,7 @@ impl Report {
     }
 
     /// A seed, as a link to the trace of its run if there is one.
-    pub(super) fn seed(&self, scenario: &str, seed: u64) -> Markup {
+    pub(super) fn seed(&self, scenario: &str, seed: u64) -> Html {
         let key = (scenario.to_owned(), seed);
         html! {
             @match (self.viewers.get(&key), self.traces.get(&key)) {
@@ -152,7 +152,7 @@ impl Report {
 }
 
 /// Each row has the runs that violate a property, its name, and what it has checked.
-fn property_table(rows: &[(u64, &str, &Checked)]) -> Markup {
+fn property_table(rows: &[(u64, &str, &Checked)]) -> Html {
     html! {
         div class="wide" {
             table {

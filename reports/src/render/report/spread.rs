@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::words::amount;
 use crate::{RunResult, ScenarioResult};
@@ -51,7 +51,7 @@ impl Spreads {
     }
 
     /// The table of variation across seeds, which is omitted for a single run.
-    pub(super) fn show(&self, scenario: &ScenarioResult) -> Markup {
+    pub(super) fn show(&self, scenario: &ScenarioResult) -> Html {
         let rows = html! {
             (self.millis.row("length of the procedure", true))
             @for (name, spread) in &self.counts {
@@ -66,7 +66,7 @@ impl Spreads {
 }
 
 /// Rows of spreads under their headings.
-pub(super) fn table(what: &str, rows: &Markup) -> Markup {
+pub(super) fn table(what: &str, rows: &Html) -> Html {
     html! {
         div class="wide" {
             table class="spreads" {
@@ -88,7 +88,7 @@ impl Spread {
     }
 
     /// A row of [`table`]; none without samples.
-    pub(super) fn row(&self, name: &str, is_time: bool) -> Markup {
+    pub(super) fn row(&self, name: &str, is_time: bool) -> Html {
         let (Some(least), Some(median), Some(most)) =
             (self.0.first_key_value(), self.median(), self.0.last_key_value())
         else {
@@ -127,7 +127,7 @@ impl Spread {
     }
 }
 
-fn histogram(bars: &[u64]) -> Markup {
+fn histogram(bars: &[u64]) -> Html {
     let highest = u128::from(bars.iter().copied().fold(1, u64::max));
     let counts: Vec<_> = bars.iter().map(u64::to_string).collect();
     html! {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use super::navigation::Navigation;
@@ -29,7 +29,7 @@ pub(super) fn section(
     result: Option<&RunResult>,
     last: usize,
     focus: Option<&Focus>,
-) -> Markup {
+) -> Html {
     let (all, first) = (&events.all()[..=last], (last + 1).saturating_sub(EVENTS_MAX));
     let mut notable: Vec<_> = all.iter().rev().filter(|event| event.is_notable()).take(LISTED_MAX).collect();
     notable.reverse();
@@ -77,7 +77,7 @@ pub(super) fn section(
                 }
                 div id="state" aria-live="polite" hidden {}
             }
-            script id="data" type="application/json" { (PreEscaped(data(events, &earlier, first, last))) }
+            script id="data" type="application/json" { (Html::from_already_escaped(data(events, &earlier, first, last))) }
         }
     }
 }

@@ -123,7 +123,7 @@ fn repaired(path: &Path) -> Result<ReadOnlyDatabase, String> {
         let mut to = to.map_err(|reason| format!("failed to copy it to {}: {reason}", copy.display()))?;
         io::copy(&mut from, &mut to)
             .map_err(|reason| format!("failed to copy it to {}: {reason}", copy.display()))?;
-        let to = redb::backends::FileBackend::new(to).map_err(|reason| reason.to_string())?;
+        let to = redb::backends::FileBackend::new(to);
         let whole = integrity::open(to, 1 << 20).map_err(|reason| reason.to_string())?;
         drop(whole);
         redb::Builder::new().open_read_only(&copy).map_err(|reason| reason.to_string())

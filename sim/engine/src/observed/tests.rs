@@ -23,7 +23,7 @@ fn state() -> ObservedState {
 }
 
 fn start(state: &mut ObservedState, node: NodeId) {
-    let group = Some(GroupId([1; 32])).filter(|_| node < 2);
+    let group = (node < 2).then_some(GroupId([1; 32]));
     state.record_start(node, peer(node), Started { group, liar: false });
 }
 

@@ -165,7 +165,7 @@ impl<'a> Encoder<'a> {
 }
 
 fn encode(value: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(value).expect("every list has a known length")
+    postcard::to_vec(value).expect("every list has a known length")
 }
 
 /// A bitmap with its trailing zero bytes.

@@ -614,7 +614,8 @@ impl State {
             let latency = model.latency.quantile(fate.takes());
             let lost = fate.happens(Aspect::Lost, model.loss_permille);
             let draw = |random: &mut Random| {
-                Some(random.below(1_000)).filter(|_| random.permille(model.duplicate_permille))
+                let when = random.below(1_000);
+                random.permille(model.duplicate_permille).then_some(when)
             };
             let again = fate.choose(Aspect::Again, draw).filter(|_| model.duplicate_permille > 0);
             let repeated = again.map(|again| model.latency.quantile(again));

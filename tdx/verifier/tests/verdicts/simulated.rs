@@ -296,7 +296,7 @@ fn a_simulated_platform_is_the_same_from_run_to_run() {
         let mut scene = Scene::new();
         scene.guest.form = form;
         assert_eq!(hex::encode(Sha256::digest(scene.bytes())), expected, "{form:?}");
-        assert_eq!(scene.bytes(), Scene { guest: scene.guest.clone(), ..Scene::new() }.bytes());
+        assert_eq!(scene.bytes(), Scene { guest: scene.guest, ..Scene::new() }.bytes());
     }
     let collateral = || Scene::new().vendor.collateral(&Scene::new().bulletin);
     assert_eq!(collateral(), collateral());

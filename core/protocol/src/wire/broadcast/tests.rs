@@ -66,7 +66,7 @@ fn parameters_of_both_layouts_are_read_back() {
     {
         assert_eq!(serde_json::to_string(&params).expect("the test made it"), json);
         assert_eq!(serde_json::from_str::<RoundParams>(json).expect("the test made it"), params);
-        assert_eq!(postcard::to_allocvec(&params).expect("the test made it"), bytes);
+        assert_eq!(postcard::to_vec(&params).expect("the test made it"), bytes);
         assert_eq!(postcard::from_bytes(&bytes), Ok(params));
     }
     assert!(serde_json::from_str::<RoundParams>(&coded.replace("row_bytes", "slot_bytes")).is_err());

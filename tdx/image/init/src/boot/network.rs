@@ -51,7 +51,7 @@ async fn apply(handle: &Handle, description: &Description) -> Result<(), String>
     }
     let card = switch_on(handle, CARD).await?;
     for (address, len) in &description.addresses {
-        let added = handle.address().add(card, *address, *len).execute().await;
+        let added = handle.address().add_ip(card, *address, *len).execute().await;
         added.map_err(|reason| format!("set the address {address}/{len}: {reason}"))?;
     }
     for gateway in &description.gateways {
@@ -70,7 +70,7 @@ async fn switch_on(handle: &Handle, name: &str) -> Result<u32, String> {
     let number = fs::read_to_string(format!("/sys/class/net/{name}/ifindex")).ok();
     let number = number.and_then(|number| number.trim().parse().ok());
     let number = number.ok_or_else(|| format!("find the network card {name}: the guest has none"))?;
-    let switched = handle.link().set(LinkUnspec::new_with_index(number).up().build()).execute().await;
+    let switched = handle.link().set(LinkUnspec::new_with_ifindex(number).up().build()).execute().await;
     switched.map_err(|reason| format!("bring up {name}: {reason}"))?;
     Ok(number)
 }
