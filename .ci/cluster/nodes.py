@@ -61,7 +61,7 @@ class Cluster:
             os.chown(folder, USER, USER)
         run(
             *("docker", "run", "--rm", "--network=none", f"--volume={self.folder}:/out", self.images["server-1"]),
-            *("zipnet", "init", "/out/deployment", "--instance=faults.test", f"--layout={layout}"),
+            *("zipnet", "init", "/out/deployment", "--instance=faults.test", "--public", f"--layout={layout}"),
             *(f"--servers={servers}", f"--aggregators={aggregators}", f"--clients={len(CLIENTS)}"),
             *(f"--min-participants={FLOOR}", "--send-delay=3", "--round-period=1s"),
         )

@@ -61,7 +61,8 @@ class Instance:
 
         self.fold_deadline = fold_deadline
         self.nodes = [self.start_node(node) for node in NODES]
-        start(self.folder / "reader.log", f"exec zipnet tail --descriptor {self.descriptor} --format json")
+        tail = f"exec zipnet tail --descriptor {self.descriptor} --format json"
+        start(self.folder / "reader.log", tail, ZIPNET_SECRET_FILE=str(self.folder / "server-1/secret"))
         until("a round has finished", self.participants)
 
     def start_node(self, node: str) -> "subprocess.Popen[bytes]":

@@ -112,7 +112,7 @@ async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Ou
         "init" => deployment::init::run(matches, environment),
         "deployment" => deployment::run(matches, environment).await,
         "descriptor" => descriptor::run(matches, environment).await,
-        "audit" => audit::run(matches),
+        "audit" => audit::run(matches, environment),
         "compat" => compat::run(matches).await,
         "keys" => keys::run(),
         "build-info" => {

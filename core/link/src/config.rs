@@ -60,12 +60,13 @@ pub use self::files::{content_key, read_files};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
 pub use self::peer_list::{
-    ClientList, PENDING_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers, parse_client_list,
-    parse_peer_line, parse_peer_list,
+    ClientList, PENDING_PREFIX, READER_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers,
+    parse_client_list, parse_peer_line, parse_peer_list,
 };
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
 pub use self::proxy::{Proxy, ProxyProtocol};
 use self::reader::Reader;
+pub use self::trust::is_test;
 pub use self::value::{
     PeerAddress, is_wildcard, parse_address, parse_duration, parse_peer, parse_peer_address,
     parse_peer_addresses,
@@ -117,6 +118,8 @@ pub struct Config {
     pub universe: UniqueId,
     /// `ZIPNET_SECRET`. `None` only for a client: a fresh identity is drawn at every start.
     pub secret: Option<Arc<NodeSecret>>,
+    /// The listed key with which a reader of a private instance proves that it may read. Its links have another identity.
+    pub reader_key: Option<Arc<NodeSecret>>,
     /// How `secret` and the committee secret were derived.
     pub derivations: Derivations,
     /// `ZIPNET_BOOTSTRAP`, in the order given.
@@ -143,6 +146,8 @@ pub struct Config {
     pub allowed_clients_file: Option<String>,
     /// The pending clients in that file.
     pub pending_clients: BTreeSet<PeerId>,
+    /// The readers in that file.
+    pub allowed_readers: BTreeSet<PeerId>,
     /// `ZIPNET_METRICS`; `None`: off.
     pub metrics: Option<Address>,
     /// `RUST_LOG`.
@@ -311,15 +316,17 @@ impl Config {
         let announce_interval = reader.duration(ANNOUNCE_INTERVAL);
         let strangers_max = reader.strangers_max();
         let (allowed_clients_file, clients) = reader.allowed_clients().unzip();
-        let (allowed_clients, pending_clients) =
-            clients.map(|list| (Arc::new(list.counted), list.pending)).unzip();
+        let has_list = clients.is_some();
+        let clients = clients.unwrap_or_default();
         let metrics = reader.metrics();
         let log_filter = reader.text(RUST_LOG).unwrap_or_default().to_owned();
         let format = reader.format();
         let (attestation, wanted) = reader.attestation();
         let tuning = reader.tuning();
         let part = match role {
-            Role::Server => reader.server(instance.as_ref(), allowed_clients.as_deref()).map(Part::Server),
+            Role::Server => {
+                reader.server(instance.as_ref(), has_list.then_some(&clients.counted)).map(Part::Server)
+            }
             Role::Aggregator => Some(Part::Aggregator(reader.aggregator(me, &bootstrap))),
             Role::Client => Some(Part::Client(reader.client(params.as_ref()))),
         };
@@ -337,6 +344,7 @@ impl Config {
                 universe_name,
                 universe,
                 secret,
+                reader_key: None,
                 derivations,
                 bootstrap,
                 listen,
@@ -347,16 +355,17 @@ impl Config {
                 audit_log,
                 announce_interval,
                 strangers_max,
-                allowed_clients,
+                allowed_clients: has_list.then(|| Arc::new(clients.counted)),
                 allowed_clients_file,
-                pending_clients: pending_clients.unwrap_or_default(),
+                pending_clients: clients.pending,
+                allowed_readers: clients.readers,
                 metrics,
                 log_filter,
                 format,
                 attestation,
                 wanted,
                 tuning,
-                is_test: trust::is_test(env),
+                is_test: is_test(env),
                 part,
             },
             _ => return Err(errors),
@@ -418,7 +427,15 @@ impl Config {
         Some(ClientList {
             counted: self.allowed_clients.as_deref()?.clone(),
             pending: self.pending_clients.clone(),
+            readers: self.allowed_readers.clone(),
         })
+    }
+
+    /// Replaces that content.
+    pub fn set_client_list(&mut self, list: ClientList) {
+        self.allowed_clients = Some(Arc::new(list.counted));
+        self.pending_clients = list.pending;
+        self.allowed_readers = list.readers;
     }
 
     /// The role on the wire, where a reader is a client.

@@ -10,6 +10,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_channel::{mpsc, oneshot};
 use futures_util::{FutureExt as _, Stream};
 use zipnet_core::checks::Checks;
@@ -50,7 +51,6 @@ pub enum Control {
     RetireDead(PeerId),
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
-    AllowClients(Arc<BTreeSet<PeerId>>),
     ListClients(ClientList),
     AllowServers(BTreeSet<PeerId>),
     ShowCheckpoint(Checkpoint, Signature),
@@ -61,6 +61,7 @@ pub enum Control {
     Statements(oneshot::Sender<Distribution>),
     JudgeBy { gate: Arc<dyn Gate>, reply: oneshot::Sender<Result<(), NotTaken>> },
     Download { range: Range, reply: oneshot::Sender<Downloaded> },
+    CopyRecords(mpsc::Sender<Bytes>),
     History(String),
     Offer(Option<Offer>),
     Offers(oneshot::Sender<KnownOffers>),
@@ -335,10 +336,10 @@ impl Handle {
     /// Replaces the client allow-list of a server or aggregator, for the lifetime of the process. An empty list admits no
     /// client.
     pub fn allow_clients(&self, clients: BTreeSet<PeerId>) {
-        self.send(Control::AllowClients(Arc::new(clients)));
+        self.list_clients(ClientList { counted: clients, ..ClientList::default() });
     }
 
-    /// Like [`Handle::allow_clients`], for a list that may have pending clients.
+    /// Like [`Handle::allow_clients`], for a list that may have pending clients and readers.
     pub fn list_clients(&self, list: ClientList) {
         self.send(Control::ListClients(list));
     }
@@ -403,6 +404,15 @@ impl Handle {
         }
         let range = Range { len: range.len.min(CHUNK_BYTES_MAX), ..range };
         self.ask(|reply| Control::Download { range, reply }).await
+    }
+
+    /// Copies of the records and their signatures as they arrive, unverified. Beyond `capacity` unread ones, they are
+    /// dropped. It ends the stream of an earlier call.
+    #[must_use]
+    pub fn record_messages(&self, capacity: usize) -> mpsc::Receiver<Bytes> {
+        let (sender, copies) = mpsc::channel(capacity);
+        self.send(Control::CopyRecords(sender));
+        copies
     }
 
     /// Which operator statements are in force. `None` if the node has ended or has no descriptor.

@@ -7,6 +7,7 @@
 //! - `handshake`, `links`: from a connection to a link; `frames`: incoming messages; `records`: shorter forms
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `downloads`: requests for the files of an aggregator's archive
+//! - `access`: which links of a private instance get rounds and history
 //! - `freezes`: when this node itself did not run
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
@@ -14,6 +15,7 @@
 //! - `offers`: the descriptions that the peers' operators have applied
 //! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
 
+mod access;
 mod alarm;
 mod check;
 mod counterparts;
@@ -44,6 +46,8 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_channel::mpsc;
 use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, Either, select};
 use openraft_rt::AsyncRuntime;
@@ -52,6 +56,7 @@ use zipnet_core::crypto::random::Random;
 use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Input};
+use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
@@ -171,6 +176,8 @@ pub struct Endpoint<H: Host> {
     statements: Option<Statements>,
     downloads: Downloads,
     offers: Offers,
+    /// See [`Handle::record_messages`](crate::control::Handle::record_messages).
+    record_copies: Option<mpsc::Sender<Bytes>>,
 
     /// The history of stalled rounds.
     pub stalls: Stalls,
@@ -362,6 +369,11 @@ impl<H: Host> Endpoint<H> {
 
     /// Handles a request of the node's owner, who may no longer be waiting for the reply.
     fn control(&mut self, driver: &mut dyn Driver<H>, control: Control) {
+        // This comes first, so that the machine's reaction to a list reaches exactly the peers on it.
+        if let Control::ListClients(list) = &control {
+            self.config.set_client_list(list.clone());
+            self.review_access(driver);
+        }
         let Some(control) = driver.control(self, control) else { return };
         match control {
             Control::Stop => self.stop(driver),
@@ -378,6 +390,7 @@ impl<H: Host> Endpoint<H> {
             Control::Download { range, reply } => self.download(driver, range, reply),
             Control::History(text) => self.send_history(text),
             Control::Offer(offer) => self.offers.set_own(offer),
+            Control::CopyRecords(copies) => self.record_copies = Some(copies),
             Control::Offers(reply) => {
                 drop(reply.send(KnownOffers { own: self.own_offer(), peers: self.peer_offers() }));
             }
@@ -393,7 +406,6 @@ impl<H: Host> Endpoint<H> {
             | Control::RetireDead(_)
             | Control::Approve(_)
             | Control::Refuse(_)
-            | Control::AllowClients(_)
             | Control::ListClients(_)
             | Control::AllowServers(_)
             | Control::ShowCheckpoint(..) => {}
@@ -432,9 +444,12 @@ impl<H: Host> Endpoint<H> {
         loop {
             match driver.next_effect(self) {
                 Some(Effect::Send { to, bytes }) => self.send_message(&to, bytes, &mut last_forms),
-                Some(Effect::Exchange { to, exchange }) => {
-                    self.links.send_frame(&to, &Frame::Exchange((*exchange).clone()))
-                }
+                Some(Effect::Exchange { to, exchange }) => match Frame::Exchange((*exchange).clone()) {
+                    frame @ Frame::Exchange(Exchange::Signatures(_)) => {
+                        self.links.send_if_served(&to, &frame)
+                    }
+                    frame => self.links.send_frame(&to, &frame),
+                },
                 Some(Effect::Work(job)) => done.extend(self.work(job)),
                 Some(Effect::Report(report)) => {
                     self.note_acceptance(&report);
@@ -472,6 +487,7 @@ impl<H: Host> Endpoint<H> {
         self.review_readers(driver);
         self.review_counterparts(driver, now);
         self.review_members(driver, now);
+        self.review_access(driver);
         self.promote_connections(driver);
         self.review_offers(driver, now);
         driver.save(self);

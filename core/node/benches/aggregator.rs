@@ -130,6 +130,8 @@ async fn play(clients: usize, rounds: u64) -> Took {
         metrics: None,
         log_filter: String::new(),
         format: Format::default(),
+        reader_key: None,
+        allowed_readers: Default::default(),
         is_test: false,
         part: Part::Aggregator(AggregatorPart {
             history: None,

@@ -244,10 +244,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             }
             Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
             Control::ListClients(list) => {
-                return self.control(node, Control::AllowClients(Arc::new(list.admitted())));
-            }
-            Control::AllowClients(clients) => {
-                self.allow_clients(&node.host, clients);
+                self.allow_clients(&node.host, Arc::new(list.admitted()));
                 self.step(&node.host, Input::Tick);
             }
             Control::History(text) => _ = self.history.as_mut()?.offer(node, &text),
@@ -416,6 +413,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for AggregatorDriver<W, C
         }
     }
 
+    fn served(&self, node: &Node<W, C>, peer: PeerId) {
+        self.shortage.greet(node, &peer);
+    }
+
     fn unlinked(&mut self, _: &Node<W, C>, gone: &Gone) {
         self.unlinked_quotes.extend(gone.quote.clone().map(|quote| (gone.peer, (gone.role, quote))));
     }
@@ -440,6 +441,10 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
 
     fn members(&self) -> BTreeSet<PeerId> {
         &self.servers() | &self.relays
+    }
+
+    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+        &self.members() | &self.pins
     }
 
     fn is_registered(&self, peer: &PeerId) -> bool {

@@ -140,11 +140,8 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
     }
 
     fn control(&mut self, node: &mut Node<W, C>, control: Control) -> Option<Control> {
-        if let Control::ListClients(list) = control {
-            return self.control(node, Control::AllowClients(Arc::new(list.admitted())));
-        }
-        let Control::AllowClients(clients) = control else { return Some(control) };
-        self.runner.machine.allow_clients(clients);
+        let Control::ListClients(list) = control else { return Some(control) };
+        self.runner.machine.allow_clients(Arc::new(list.admitted()));
         self.step(&node.host, Input::Tick);
         None
     }
@@ -249,6 +246,10 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<W, C> {
         }
     }
 
+    fn served(&self, node: &Node<W, C>, peer: PeerId) {
+        self.shortage.greet(node, &peer);
+    }
+
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
         if self.serves { Vec::new() } else { node.links.of_role(Role::Client) }
     }
@@ -261,6 +262,10 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<W, C> {
 
     fn upstream(&self, _: &Node<W, C>) -> Option<PeerId> {
         self.runner.machine.aggregator()
+    }
+
+    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+        self.aggregators.clone()
     }
 
     fn is_registered(&self, peer: &PeerId) -> bool {

@@ -58,7 +58,7 @@ use self::membership::Strangers;
 use self::state_machine::Member;
 use self::unjoined::Founding;
 use crate::admit::{ConnectionId, YIELDS_MAX};
-use crate::config::{ClientList, Config, PeerAddress, ServerPart};
+use crate::config::{Config, PeerAddress, ServerPart};
 use crate::consensus::{self, Consensus, Fault};
 use crate::event::{Event, Observer};
 use crate::frame::{Farewell, Frame, Refusal};
@@ -132,8 +132,9 @@ pub(crate) async fn run<W: Observer, C: Checks>(
             let exit = node.run(&mut driver, controls).await;
             let Some(restart) = driver.restart.take() else { return Ok(exit) };
             config.attestation.gate = node.config.attestation.gate.take();
-            config.allowed_clients = node.config.allowed_clients.take();
-            config.pending_clients = core::mem::take(&mut node.config.pending_clients);
+            if let Some(list) = node.config.client_list() {
+                config.set_client_list(list);
+            }
             part.allowed = driver.part.allowed.take();
             orders = core::mem::take(&mut driver.orders);
             (driver.me, restart)
@@ -326,14 +327,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 self.orders.refused = Some(clients.clone());
                 lock(&self.member).handle(server::Input::Refuse { clients });
             }
-            Control::AllowClients(clients) => {
-                let list = ClientList { counted: Arc::unwrap_or_clone(clients), pending: BTreeSet::new() };
-                return self.control(node, Control::ListClients(list));
-            }
-            Control::ListClients(list) => {
-                // A restart within this process continues with the new list.
-                node.config.allowed_clients = Some(Arc::new(list.counted));
-                node.config.pending_clients = list.pending;
+            Control::ListClients(_) => {
                 let mut member = lock(&self.member);
                 start::list_clients(&node.host, &node.config, &mut member.server);
                 member.handle(Input::Tick);

@@ -167,6 +167,8 @@ pub enum Check {
     MomentKept,
     /// A server signs first rounds no faster than its own period allows.
     PaceKept,
+    /// A node of a private instance sends rounds and history only to listed ids.
+    ListedOnly,
     /// A leader takes an approval, or another signed command, only from the server that signed it.
     ApprovalsDirect,
     /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

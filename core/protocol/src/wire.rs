@@ -49,6 +49,8 @@ pub const MESSAGE_BYTES_MAX: usize = 80 << 20;
 /// The maximum size of a roster, which also limits the signatures of a header or record.
 pub const SERVERS_MAX: usize = 256;
 
+/// The kind of [`Message::BundleRefused`].
+const BUNDLE_REFUSED: u8 = 2;
 /// The kind of [`Message::Envelope`].
 const ENVELOPE: u8 = 5;
 /// The kinds of [`Message::Record`] and [`Message::RecordSigned`].
@@ -154,13 +156,19 @@ pub fn is_about_record(bytes: &[u8]) -> bool {
     matches!(bytes.get(1), Some(&(RECORD | RECORD_SIGNED)))
 }
 
+/// Whether these bytes claim to be a [`Message::BundleRefused`].
+#[must_use]
+pub fn is_bundle_refusal(bytes: &[u8]) -> bool {
+    bytes.get(1) == Some(&BUNDLE_REFUSED)
+}
+
 /// The kind byte of a message.
 #[must_use]
 pub const fn kind(message: &Message) -> u8 {
     match message {
         Message::Propose(_) => 0,
         Message::Bundle(_) => 1,
-        Message::BundleRefused { .. } => 2,
+        Message::BundleRefused { .. } => BUNDLE_REFUSED,
         Message::Live(_) => 3,
         Message::LiveFor { .. } => 4,
         Message::Envelope(_) => ENVELOPE,

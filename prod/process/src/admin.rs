@@ -8,12 +8,8 @@
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use axum::Router;
@@ -28,17 +24,16 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
-use nix::sys::stat::{UtimensatFlags, utimensat};
-use nix::sys::time::TimeSpec;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpStream, UnixListener};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{PeerId, Role, Round};
 use zipnet_node::config::parse_peer;
 use zipnet_node::node::Handle;
 use zipnet_node::server::members::{NoRemoval, ServerState};
 use zipnet_node::status::View;
+use zipnet_transport::socket::Socket;
 use zipnet_world::network::DEAD_AFTER;
 
 pub use self::publishing::{PENDING, Published};
@@ -51,7 +46,8 @@ mod counts;
 mod publishing;
 mod started;
 
-const SOCKET: &str = "admin.sock";
+/// Where a node answers commands.
+pub const SOCKET: Socket = Socket("admin.sock");
 
 /// How long a node may take to answer. A retirement takes [`DEAD_AFTER`].
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -83,61 +79,9 @@ impl Listening {
     }
 }
 
-/// The access time that the socket is given: the beginning of the year 2100, in seconds since 1970.
-const ACCESSED_AT: i64 = 4_102_444_800;
-
-/// Binds the socket in a state folder, which the caller must have locked.
-///
-/// # Errors
-/// If the socket cannot be created.
-pub fn open(folder: &Path) -> io::Result<UnixListener> {
-    let directory = File::open(folder)?;
-    let path = socket_path(folder, &directory)?;
-    match std::fs::remove_file(&path) {
-        // A killed process left this socket. The folder is locked, so no other process listens on it.
-        Ok(()) => {}
-        Err(reason) if reason.kind() == io::ErrorKind::NotFound => {}
-        Err(reason) => return Err(reason),
-    }
-    let listener = UnixListener::bind(&path)?;
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))?;
-    // A connection would record when `zipnet publish` ran, but `relatime` leaves an access time in the future alone.
-    let future = TimeSpec::new(ACCESSED_AT, 0);
-    // A file system that cannot set the time is no reason to refuse the start.
-    _ = utimensat(&directory, SOCKET, &future, &TimeSpec::UTIME_OMIT, UtimensatFlags::NoFollowSymlink);
-    Ok(listener)
-}
-
-/// Removes the socket file, so that no further connection can be made.
-pub fn close(folder: &Path) {
-    // A socket that is left behind is replaced at the next start.
-    drop(std::fs::remove_file(folder.join(SOCKET)));
-}
-
 /// Whether a process listens at the socket of the folder.
 pub async fn is_answered(folder: &Path) -> bool {
-    connect(folder).await.is_ok()
-}
-
-async fn connect(folder: &Path) -> io::Result<UnixStream> {
-    let directory = File::open(folder)?;
-    UnixStream::connect(socket_path(folder, &directory)?).await
-}
-
-/// A path to the socket, which is valid while `directory` is open. A socket path is limited to about 100 bytes, so it
-/// goes through the folder's file descriptor if the system has `/proc`.
-fn socket_path(folder: &Path, directory: &File) -> io::Result<PathBuf> {
-    let by_descriptor = PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()));
-    let path = if by_descriptor.is_dir() { &by_descriptor } else { folder }.join(SOCKET);
-    if SocketAddr::from_pathname(&path).is_err() {
-        let reason = format!(
-            "{} is too long for a socket, whose limit is about 100 bytes on a system without /proc: use a state \
-             folder with a shorter path",
-            path.display()
-        );
-        return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
-    }
-    Ok(path)
+    SOCKET.connect(folder).await.is_ok()
 }
 
 /// Serves the socket until the process ends.
@@ -434,7 +378,7 @@ async fn within<T>(patience: Duration, asking: impl Future<Output = io::Result<T
 }
 
 async fn send(folder: &Path, path: &str, payload: Option<Vec<u8>>) -> io::Result<hyper::Response<Incoming>> {
-    request(connect(folder).await?, "zipnet", path, payload).await
+    request(SOCKET.connect(folder).await?, "zipnet", path, payload).await
 }
 
 async fn request(
@@ -466,8 +410,8 @@ mod tests {
     #[tokio::test]
     async fn the_socket_does_not_record_when_it_was_used() {
         let folder = tempfile::tempdir().expect("a folder can be made");
-        let _listener = open(folder.path()).expect("the folder is writable");
-        let accessed = || std::fs::metadata(folder.path().join(SOCKET)).and_then(|it| it.accessed()).ok();
+        let _listener = SOCKET.open(folder.path()).expect("the folder is writable");
+        let accessed = || std::fs::metadata(folder.path().join(SOCKET.0)).and_then(|it| it.accessed()).ok();
         let before = accessed().expect("the socket exists");
         // File times are as coarse as the kernel's tick.
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -481,13 +425,13 @@ mod tests {
         let scratch = tempfile::tempdir().expect("a folder can be made");
         let folder = scratch.path().join("x".repeat(200));
         std::fs::create_dir(&folder).expect("a folder can be made");
-        let _listener = open(&folder).expect("the folder is writable");
+        let _listener = SOCKET.open(&folder).expect("the folder is writable");
         assert!(is_answered(&folder).await);
     }
 
     /// Answers one request with these bytes, and hangs up.
     fn answers(folder: &Path, pieces: &[&str]) {
-        let listener = open(folder).expect("the folder is writable");
+        let listener = SOCKET.open(folder).expect("the folder is writable");
         let pieces: Vec<_> = pieces.iter().map(|piece| (*piece).to_owned()).collect();
         drop(tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.expect("somebody asks");

@@ -19,6 +19,7 @@ use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
 use zipnet_node::node::{self, Controls, Exit, Handle};
 use zipnet_node::world::{Address, Link};
+use zipnet_transport::shared_reading::Sharing;
 use zipnet_transport::{archive, platform};
 use zipnet_world::attestation::Trust;
 use zipnet_world::disk::{Folder, KEPT};
@@ -346,11 +347,13 @@ async fn serve(
         stdin.map(|stdin| tokio::spawn(publish_lines(stdin, handle.clone(), journal.clone(), params, end)));
 
     drop(tokio::spawn(supervisor::notify_start(handle.clone())));
+    let sharing = Sharing::start(&config, folder.path(), handle.clone()).map_err(warn_in(journal.clone()));
     let exit = run_to_exit(world, config, controls).await;
+    drop(sharing);
 
     let spent = departed.get().map_or(Duration::ZERO, Instant::elapsed);
     link.shut_down(EXIT_BUDGET.saturating_sub(spent).clamp(EXIT_RESERVE, FAREWELL)).await;
-    admin::close(folder.path());
+    admin::SOCKET.close(folder.path());
     let unpublished = match publishing {
         Some(publishing) => !finish_publishing(publishing, ended).await,
         None => false,
@@ -437,7 +440,7 @@ async fn start_endpoints(
 ) -> Result<(), NoStart> {
     let listening = ports::open(config, link, observed.clone(), warn_in(journal.clone())).await?;
 
-    let socket = match admin::open(folder.path()) {
+    let socket = match admin::SOCKET.open(folder.path()) {
         Ok(socket) => socket,
         Err(reason) if is_disk_full(&reason) && config.role() != Role::Server => {
             let text = format!(

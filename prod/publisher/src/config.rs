@@ -7,13 +7,14 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use zipnet_core::crypto::key::NodeSecret;
+use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
     CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SEND_DELAY,
     SEND_DELAY_MOST, SLOT_BYTES, TAG_LEN, TEST_SWITCH,
 };
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::{
     Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
     parameter_settings, read_parameters,
@@ -22,12 +23,15 @@ use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_reader::conversation::Conversation;
 use zipnet_reader::{ARCHIVE_WAIT, Downloader, MemberStart, Position, Positions, Settings};
+use zipnet_transport::addresses::default_folder;
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
+use zipnet_transport::shared_reading::RunningClient;
 use zipnet_transport::{environment, platform};
 
+use crate::running::homes;
 use crate::warning::{Warn, Warning};
 
 /// The settings of a [`crate::Publisher`] or a [`crate::Reader`].
@@ -49,6 +53,8 @@ pub struct Config {
     archive_wait: Duration,
     /// The folder of the queue, if this is the reader of an archive.
     pub(crate) queue: Option<PathBuf>,
+    /// See [`Config::client_folders`].
+    client_folders: Vec<PathBuf>,
     /// Where an archive or a member resumes.
     archived: Option<Positions>,
     /// The warnings about the variables, from before any setter was called.
@@ -143,6 +149,7 @@ impl Config {
             archives: Vec::new(),
             archive_wait: ARCHIVE_WAIT,
             queue: None,
+            client_folders: Vec::new(),
             archived: None,
             warnings,
             file_warnings: Vec::new(),
@@ -440,6 +447,46 @@ impl Config {
         self.archive(url_or_folder)
     }
 
+    /// Further state folders in which the member's client may run, for `zipnet tail`. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_folders(self, client_folders: Vec<PathBuf>) -> Self {
+        Self { client_folders, ..self }
+    }
+
+    /// The descriptor, if the instance is private. It is not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn private_descriptor(&self) -> Option<&Arc<Descriptor>> {
+        self.node.descriptor.as_ref().filter(|descriptor| descriptor.is_private)
+    }
+
+    /// The member's client, if it runs and a reader of a private instance should read through it. An archive reads all
+    /// the time, and needs a status of its own.
+    pub(crate) async fn running_client(&self) -> Option<RunningClient> {
+        if !self.node.is_private() || self.queue.is_some() {
+            return None;
+        }
+        let by_secret = self.node.secret.as_ref().and_then(|secret| {
+            default_folder(&homes(), self.node.instance.name(), Identity::from_secret(secret).peer()).ok()
+        });
+        let own = self.node.state_dir.as_ref().map(PathBuf::from).or(by_secret);
+        for folder in own.iter().chain(&self.client_folders) {
+            if let Some(client) = RunningClient::connect(folder).await {
+                return Some(client);
+            }
+        }
+        None
+    }
+
+    /// Refuses a reader to which no node would send a round.
+    pub(crate) fn check_key(&self) -> Result<(), Mistakes> {
+        if self.node.is_private() && self.node.secret.is_none() {
+            return Err(Mistakes(vec![ConfigError::NoReaderKey]));
+        }
+        Ok(())
+    }
+
     /// Makes a reader that of `zipnet archive`, whose queue is in this folder. It is not part of the stable API.
     #[doc(hidden)]
     #[must_use]
@@ -566,8 +613,7 @@ mod tests {
             Config::from_variables(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
                 .unwrap()
         };
-        let (read, set) = (with("3"), with(""));
-        for config in [read, set.cadence(NonZeroU32::new(3).unwrap())] {
+        for config in [with("3"), with("").cadence(NonZeroU32::new(3).unwrap())] {
             let [warning] = &config.warnings()[..] else { panic!("{:?}", config.warnings()) };
             assert!(warning.to_string().starts_with("ZIPNET_CADENCE=3: "), "{warning}");
             assert_eq!(config.cadence(NonZeroU32::MIN).warnings(), []);

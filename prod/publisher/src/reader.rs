@@ -120,6 +120,9 @@ impl Reader {
     /// Starts a reader and waits until it is linked with a server or the aggregator of the instance. Call it within a
     /// tokio runtime that has I/O and time enabled.
     ///
+    /// A private instance needs the secret of a member or of a listed reader. While a publisher runs with that secret,
+    /// the reader reads through it.
+    ///
     /// # Errors
     /// See [`ConnectError`]. Nothing is left running after an error.
     pub async fn connect(config: Config) -> Result<Self, ConnectError> {
@@ -137,9 +140,13 @@ impl Reader {
         let config = config.with_history_last();
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
         let reader = Unstarted::new(&config);
-        let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(reader.feed.clone()));
-        let running =
-            Running::start(open, warn, timeout, &[Role::Server, Role::Aggregator], Box::new(|_| {})).await?;
+        let running = if let Some(client) = config.running_client().await {
+            Running::through(client, &config.reader(), reader.feed.clone(), warn)
+        } else {
+            config.check_key()?;
+            let open = |homes: &_| Ok(open(config.reader(), homes, trust)?.read_with(reader.feed.clone()));
+            Running::start(open, warn, timeout, &[Role::Server, Role::Aggregator], Box::new(|_| {})).await?
+        };
         let reader = reader.follow(running.handle.clone())?;
         Ok(Self { running: Some(running), ..reader })
     }
@@ -216,8 +223,7 @@ impl Reader {
         (self.feed.is_behind(), self.downloaded.load(Ordering::Relaxed))
     }
 
-    /// Whether broadcasts arrive, and why not. `None` if the reader has ended, is offline, or
-    /// [shares a publisher's node](crate::Publisher::connect_with_reader).
+    /// Whether broadcasts arrive, and why not. `None` if the reader has ended, is offline, or reads through a publisher.
     pub async fn status(&self) -> Option<Status> {
         self.running.as_ref()?.status().await
     }

@@ -8,13 +8,15 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
+use zipnet_link::config::{Config as NodeConfig, Part};
 use zipnet_link::connection::frame::Refusal;
-use zipnet_link::control::{Exit, Handle, Output};
+use zipnet_link::control::{Consumer, Exit, Handle, Output};
 use zipnet_link::event::Event;
 use zipnet_link::status::{self, Standing};
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
 use zipnet_transport::presence::just_joined;
+use zipnet_transport::shared_reading::RunningClient;
 use zipnet_transport::startup::StartupError;
 
 use crate::attestation::{self, Refusals};
@@ -95,7 +97,28 @@ enum News {
     Refused(PeerId, Refusal),
 }
 
+/// The variables that locate the default state folders.
+pub(crate) fn homes() -> BTreeMap<String, String> {
+    let names = ["HOME", "XDG_STATE_HOME"].into_iter();
+    names.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect()
+}
+
 impl Running {
+    /// Starts a reader that reads through the member's client.
+    pub(crate) fn through(
+        client: RunningClient,
+        config: &NodeConfig,
+        consumer: Arc<dyn Consumer>,
+        warn: Warn,
+    ) -> Self {
+        let (Some(descriptor), Part::Reader(part)) = (&config.descriptor, &config.part) else {
+            unreachable!("only a reader of a private instance looks for a client")
+        };
+        let warn = move |text| warn.tell(&Warning::new("stalled", text));
+        let (handle, task) = client.read(descriptor, part, consumer, warn);
+        Self { handle, refusals: Arc::new(Refusals::new(config)), task: Some(task) }
+    }
+
     /// Starts a node and waits for its first link with a peer of one of these roles, if there are any.
     pub(crate) async fn start(
         open: impl FnOnce(&BTreeMap<String, String>) -> Result<Embedded, StartupError>,
@@ -104,10 +127,7 @@ impl Running {
         roles: &[Role],
         output: Output,
     ) -> Result<Self, ConnectError> {
-        let homes = ["HOME", "XDG_STATE_HOME"].into_iter();
-        let environment =
-            homes.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect();
-        let node = open(&environment).map_err(ConnectError::Ground)?;
+        let node = open(&homes()).map_err(ConnectError::Ground)?;
         let instance = node.config.instance.name().to_owned();
         node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
         let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));

@@ -3,7 +3,7 @@
 mod inputs;
 mod text;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
 use zipnet_facts::ExitCode;
-use zipnet_facts::variable::TEST_SWITCH;
+use zipnet_link::config::is_test;
 use zipnet_node::descriptor::Descriptor;
 use zipnet_reports::Exit;
 use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
@@ -75,8 +75,8 @@ pub(super) fn command() -> Command {
 }
 
 /// Audits the logs, and prints the report. Only a violation gives the exit code 1.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let expected = expected(matches)?;
+pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+    let expected = expected(matches, environment)?;
     let Inputs { logs, skipped, unreadable } = Inputs::find(matches.get_many("log").expect("it is required"));
     let broadcasts = matches.get_one::<PathBuf>("broadcasts").map(PathBuf::as_path);
     let audit = Audit::of(&logs, unreadable, &expected, broadcasts).exit_code(Exit::Inconclusive.code())?;
@@ -96,7 +96,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 }
 
 /// What the logs are compared with. Without trusted servers, anybody could have written them with fresh keys.
-fn expected(matches: &ArgMatches) -> Result<Expected, CliError> {
+fn expected(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Expected, CliError> {
     let peers = |name| flags::listed(matches, name).map(|node| node.peer).collect();
     let mut expected = Expected {
         servers: peers("servers"),
@@ -110,8 +110,7 @@ fn expected(matches: &ArgMatches) -> Result<Expected, CliError> {
         expected.min_participants = expected.min_participants.max(descriptor.min_participants);
     }
 
-    let is_test = std::env::var(TEST_SWITCH).is_ok_and(|value| value == "true");
-    if expected.servers.is_empty() && !is_test {
+    if expected.servers.is_empty() && !is_test(environment) {
         let text = "anyone can make logs that pass, with fresh keys. Pass the instance's\n\
                     --descriptor, or name at least one server that you trust with --servers.";
         return Err(CliError::from(text).with_code(ExitCode::Usage.number()));

@@ -19,6 +19,7 @@ pub(super) mod page;
 mod path_list;
 mod period;
 mod proxy;
+mod reading;
 mod resume;
 mod service;
 pub(super) mod session;
@@ -42,6 +43,7 @@ use self::memberships::KnownMembership;
 use self::memory::Memory;
 use self::options::Options;
 use self::page::Page;
+pub(super) use self::reading::member_access;
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
@@ -142,7 +144,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
 
     let expected = matches.get_one("fingerprint");
     let is_known = |it: &KnownMembership| it.folder == memberships::resolved(&path);
-    let is_own = given.is_some() || memberships::all(environment).iter().any(is_known);
+    let is_own = memberships::all(environment).iter().any(is_known);
     consent::check(&descriptor, source, (&path, is_own), expected)?;
     let period = keep::chosen(&path, period, environment)?;
 
@@ -194,8 +196,10 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         Err(error) => warn(&error.to_string()),
     }
 
-    say("Keep this program running, also when you are not writing. Who takes part in a round is public, so \
-         leaving soon after you write can identify you.");
+    say(
+        "Keep this program running, also when you are not writing. Readers see who takes part in a round, so \
+         leaving soon after you write can identify you.",
+    );
 
     if let Some(url) = &proxy {
         proxy::announce(url);

@@ -390,7 +390,7 @@ class Join(unittest.TestCase):
         self.publish(page, "hello from the page")
         expect(page.locator("#entries .text").first).to_have_text("hello from the page")
         local.printed("(hello from the page)")
-        expect(page.locator("#public")).to_contain_text("Anybody can read and keep every message")
+        expect(page.locator("#audience")).to_contain_text("Members, operators and listed readers can read")
         self.publish(page, "The\u200b plant\u2060\U000e0041 closes. می\u200cروم")
         expect(page.locator("#removed")).to_contain_text("removed 3 hidden characters")
         local.printed("(The plant closes. می\u200cروم)$")

@@ -17,6 +17,7 @@ mod history;
 mod independent;
 mod install;
 mod offers;
+mod private;
 mod running;
 mod settings;
 mod state_machine;

@@ -140,7 +140,8 @@ fn a_message_waits_below_the_clients_floor_until_its_deadline_and_is_never_sent_
 #[test]
 fn one_shot_use_needs_the_switch_in_the_environment() {
     let mut instance = Instance::new(1, |_| {});
-    let (mut client, file) = (instance.clients.remove(0), instance.folder().join("node.env"));
+    let mut client = instance.clients.remove(0);
+    let file = instance.folder().join("node.env");
     run("client", &["--stdin", "--within", "1s"], &client.variables).assert_code(0);
 
     client.variables.remove("DANGER_ZIPNET_TEST");

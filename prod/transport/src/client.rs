@@ -8,6 +8,7 @@ use std::time::Duration;
 use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::RequestId;
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_link::config::descriptor::STATEMENTS_FILE;
@@ -24,6 +25,7 @@ use crate::clock::{self, Clock};
 use crate::folder::{FolderError, StateFolder};
 use crate::network::{FAREWELL, QuicLink};
 use crate::runtime::Runtime;
+use crate::shared_reading::Sharing;
 use crate::startup::{Prepared, StartupError, open_link};
 use crate::{derivation, platform, system};
 
@@ -59,10 +61,13 @@ impl Embedded {
     /// # Errors
     /// See [`StartupError`].
     pub fn with_trust(
-        config: Config,
+        mut config: Config,
         environment: &BTreeMap<String, String>,
         trust: Trust,
     ) -> Result<Self, StartupError> {
+        if config.is_private() && matches!(config.part, Part::Reader(_)) {
+            give_up_identity(&mut config, environment);
+        }
         let (is_required, is_ephemeral) = (config.state_dir.is_some(), config.secret.is_none());
         let Prepared { mut config, identity, path, criteria, derivation_warnings: mut warnings } =
             Prepared::new(config, environment, trust, |_| None)?;
@@ -100,9 +105,7 @@ impl Embedded {
         environment: &BTreeMap<String, String>,
         trust: Trust,
     ) -> Result<Self, StartupError> {
-        derivation::choose(&mut config, environment, |_| None);
-        let peer = config.secret.take().map(|secret| Identity::from_secret(&secret).peer());
-        config.derivations = Derivations::default();
+        let peer = give_up_identity(&mut config, environment);
         let folder = match &config.state_dir {
             Some(parent) => Some(reader_folder(Path::new(parent))?),
             None => peer.and_then(|peer| {
@@ -136,6 +139,10 @@ impl Embedded {
             }
         };
         let watching = criteria.map(|criteria| tokio::spawn(criteria.watch(handle.clone(), warn)));
+        let sharing = host.folder.as_ref().and_then(|folder| {
+            let started = Sharing::start(&config, folder.path(), handle.clone());
+            started.map_err(|text| (host.observe)(Event::Warned(text))).ok()?
+        });
         let task = tokio::spawn(async move {
             let (Ok(exit) | Err(exit)) = match &config.part {
                 Part::Client(part) => client::run(&host, &config, part, &mut controls, output).await,
@@ -144,7 +151,7 @@ impl Embedded {
                     Err(Exit { code: ExitCode::Config, reason: "this role needs a database".to_owned() })
                 }
             };
-            drop(controls);
+            drop((controls, sharing));
             if let Some(watching) = watching {
                 watching.abort();
             }
@@ -153,6 +160,17 @@ impl Embedded {
         });
         (handle, task)
     }
+}
+
+/// Has a reader link under a fresh identity, and returns the id of its secret. In a private instance, that secret becomes
+/// its listed key.
+fn give_up_identity(config: &mut Config, environment: &BTreeMap<String, String>) -> Option<PeerId> {
+    derivation::choose(config, environment, |_| None);
+    config.derivations = Derivations::default();
+    let secret = config.secret.take()?;
+    let peer = Identity::from_secret(&secret).peer();
+    config.reader_key = config.is_private().then_some(secret);
+    Some(peer)
 }
 
 fn can_run_without_folder(error: &StartupError, is_required: bool) -> bool {

@@ -27,5 +27,7 @@ pub mod platform;
 pub mod presence;
 pub mod runtime;
 pub mod settings;
+pub mod shared_reading;
+pub mod socket;
 pub mod startup;
 pub mod system;

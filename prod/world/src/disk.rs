@@ -37,7 +37,7 @@ impl Deref for Folder {
 
 /// The files that a node creates besides its databases, in removal order. After an interrupted removal, the remaining
 /// files still identify the folder's owner.
-const FILES: [&str; 12] = [
+const FILES: [&str; 13] = [
     zipnet_node::remembered::FILE,
     zipnet_node::succession::FILE,
     zipnet_node::server::founding::FILE,
@@ -48,6 +48,7 @@ const FILES: [&str; 12] = [
     PORT,
     "refused-clients",
     "admin.sock",
+    zipnet_transport::shared_reading::SOCKET.0,
     OWN,
     LOCK,
 ];

@@ -80,7 +80,8 @@ async fn both_ends_authenticate_each_other_and_share_a_secret() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_warns_once_of_the_peers_of_an_earlier_release() {
-    let (node, (warn, mut warnings)) = (link("node"), tokio::sync::mpsc::unbounded_channel());
+    let node = link("node");
+    let (warn, mut warnings) = tokio::sync::mpsc::unbounded_channel();
     node.warn_of_old_peers(move |text| warn.send(text.to_owned()).unwrap());
 
     for _ in 0..3 {

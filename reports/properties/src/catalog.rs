@@ -3,10 +3,10 @@
 use crate::checker::{Checker, Standalone};
 use crate::property::Property;
 use crate::{
-    admitted_images, agreement, anonymity, authenticity, blame, calm, chain_of_records, complete_roster,
-    consent, disclaimers, durability, fresh_keys, gauges, keystream_once, links, manners, model,
-    never_unblinded, no_mixed_groups, one_leader, pace, participant_floor, participation, reading, receipts,
-    round_numbers, slots, status, validity, votes,
+    access, admitted_images, agreement, anonymity, authenticity, blame, calm, chain_of_records,
+    complete_roster, consent, disclaimers, durability, fresh_keys, gauges, keystream_once, links, manners,
+    model, never_unblinded, no_mixed_groups, one_leader, pace, participant_floor, participation, reading,
+    receipts, round_numbers, slots, status, validity, votes,
 };
 
 /// Every property that is always enabled, in the order in which they are checked.
@@ -51,6 +51,7 @@ pub(crate) fn checkers() -> Vec<Box<dyn Checker>> {
         Box::new(links::LinksChecker::default()),
         Box::new(reading::ReadingChecker::default()),
         Box::new(status::StatusChecker::default()),
+        Box::new(access::AccessChecker::default()),
     ]
 }
 

@@ -48,6 +48,7 @@
 //! | `consent` | [`consent`] | facts, mixed vectors, and the settings of clients |
 //! | `gauges` | [`gauges`] | metrics, facts, and what servers hold |
 //! | `status` | [`status`] | statuses, settings, facts, and every fault |
+//! | `access` | [`access`] | settings, lists, and what servers and aggregators send |
 //! | `model` | [`model`] | each step of a machine, and what disks hold |
 //! | `pace` | [`pace`] | facts, and every fault |
 //! | `links` | [`links`] | facts, each step of a machine, and every fault |
@@ -61,6 +62,7 @@
 //! [`Fact::LinesLost`]: zipnet_facts::Fact::LinesLost
 #![forbid(unsafe_code)]
 
+pub mod access;
 pub mod admitted_images;
 pub mod agreement;
 pub mod anonymity;

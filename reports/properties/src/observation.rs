@@ -20,6 +20,7 @@ use zipnet_link::control::Fate;
 use zipnet_link::status::View;
 
 pub use self::reading::{Held, MemberList, Read};
+use crate::access::Access;
 
 /// The node that an observation concerns. It stays the same across restarts, but not across a change of identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -129,6 +130,8 @@ pub enum Seen<'a> {
         /// Its outcome and the number of participants, or `None` if the receipt says that the process has ended.
         got: Option<(Fate, Option<u32>)>,
     },
+    /// Something that concerns the readers of a private instance.
+    Access(Access<'a>),
     /// A step of the node's state machine.
     Step(Step<'a>),
     /// Something passes the node's control channel.
@@ -316,6 +319,7 @@ impl<'a> Seen<'a> {
             Self::Fact(Fact::ReadAgain { again }) => Some(again),
             Self::Fact(fact) => Some(fact),
             Self::Mixed(_)
+            | Self::Access(_)
             | Self::Drawn(_)
             | Self::Signed(_)
             | Self::Sealed { .. }

@@ -21,6 +21,7 @@ use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_node::config::ClientList;
 use zipnet_node::status::Status;
 use zipnet_properties::{Named, Violation, sentence};
 use zipnet_reports_format::delivery::{Delivery, Verdicts};
@@ -324,7 +325,7 @@ pub trait Site {
     ///
     /// # Errors
     /// If the file cannot be written.
-    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop>;
+    fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop>;
 
     /// Replaces the allowed servers in a server's files.
     ///

@@ -114,6 +114,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::MessagesDelayed, "zipnet-canary:messages-delayed"),
     (Check::MomentKept, "zipnet-canary:moment-kept"),
     (Check::PaceKept, "zipnet-canary:pace-kept"),
+    (Check::ListedOnly, "zipnet-canary:listed-only"),
     (Check::ApprovalsDirect, "zipnet-canary:approvals-direct"),
     (Check::RefusalsNamed, "zipnet-canary:refusals-named"),
     (Check::HeldVerified, "zipnet-canary:held-verified"),

@@ -21,7 +21,7 @@ impl Machines {
         releases: Releases,
     ) {
         self.release = Some(release);
-        self.cast.omit_round_period();
+        self.cast.keep_old_descriptors();
         let acts = scenario.steps.iter().flat_map(|step| &step.acts);
         let liars = acts.filter_map(|act| match &act.verb {
             Do::Lie { node, .. } | Do::Upgrade { node, apply: Apply::Drifted, .. } => Some(&node.0),

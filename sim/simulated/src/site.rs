@@ -15,6 +15,7 @@ use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::Status;
 use zipnet_node::world::Address;
 use zipnet_properties::Seen;
+use zipnet_properties::access::Access;
 use zipnet_reports_format::{Checkpoint, Counts};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::verbs::Always;
@@ -474,12 +475,21 @@ impl Site for Machines {
         Ok(())
     }
 
-    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
-        self.apply_description(node, &clients | &self.cast().pending_clients(node));
-        if let Some(handle) = &self.get(node).handle {
-            self.collector.look(node, self.simulation.now(), Seen::AllowsClients(&clients));
-            handle.list_clients(ClientList { counted: clients, pending: self.cast().pending_clients(node) });
-        }
+    fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop> {
+        self.apply_description(node, list.admitted());
+        let Some(handle) = self.get(node).handle.clone() else { return Ok(()) };
+        let listed = &list.admitted() | &list.readers;
+        self.collector.look(node, self.simulation.now(), Seen::AllowsClients(&list.counted));
+        self.collector.look(node, self.simulation.now(), Seen::Access(Access::Lists(&listed)));
+        handle.list_clients(list);
+
+        // Requests are handled in order, so the answer shows that the node has the list.
+        let collector = self.collector.clone();
+        madsim::task::spawn(async move {
+            if handle.offers().await.is_some() {
+                collector.look(node, zipnet_sim_world::runtime::now(), Seen::Access(Access::HasReloaded));
+            }
+        });
         Ok(())
     }
 

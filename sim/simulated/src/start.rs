@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::committee;
+use zipnet_core::crypto::key::NodeSecret;
 use zipnet_facts::ExitCode;
 use zipnet_facts::variable::{
     ALLOWED_SERVERS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, KEY_LIFETIME, SECRET, SECRET_FILE,
@@ -115,7 +116,7 @@ impl Machines {
         if self.orders_clients && self.cast.get(node).role == Role::Client {
             self.simulation.network().order(self.index(node));
         }
-        let tap = self.tap(node, leaking.clone());
+        let tap = self.tap(node, config.is_some_and(Config::is_private), leaking.clone());
         let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);
         if exempts_readers {
@@ -124,6 +125,9 @@ impl Machines {
         if let Ok((config, _)) = &mut configured {
             let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
             config.tuning = Tuning { rekey_s, ..tuning };
+            if let Some(secret) = self.cast.reader_secret(self.cast.get(node).home).filter(|_| reads) {
+                config.reader_key = Some(Arc::new(NodeSecret::from_text(&secret, &config.instance)));
+            }
             config.attestation = attestation;
             config.attestation.exempts_readers = exempts_readers;
             if let Part::Client(part) = &mut config.part {
@@ -265,11 +269,11 @@ impl Machines {
     }
 
     /// The message interceptor between a new process and the network.
-    fn tap(&self, node: NodeId, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
+    fn tap(&self, node: NodeId, is_private: bool, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
         let (collector, liar) = (self.collector.clone(), self.get(node).liar.clone());
         let role = self.cast.get(node).role;
-        let behind = Arc::new(Observed { collector, node, role, liar, inner: behind });
+        let behind = Arc::new(Observed { collector, node, role, is_private, liar, inner: behind });
         let params = self.get(node).build.params;
         let behind: Arc<dyn Tap> =
             if self.compact_records { Arc::new(Expanding::new(params, behind)) } else { behind };

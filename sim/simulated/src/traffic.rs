@@ -4,12 +4,15 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
+use zipnet_link::connection::download::Chunk;
 use zipnet_node::frame::Frame;
 use zipnet_node::world::Channel;
 use zipnet_properties::Seen;
+use zipnet_properties::access::Access;
 use zipnet_properties::authenticity::{MARK, Traffic};
 use zipnet_sim_adversary::Liar;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -23,6 +26,7 @@ pub(super) struct Observed {
     pub(super) collector: Collector,
     pub(super) node: NodeId,
     pub(super) role: Role,
+    pub(super) is_private: bool,
     pub(super) liar: Liar,
     pub(super) inner: Arc<dyn Tap>,
 }
@@ -37,11 +41,28 @@ impl Observed {
     }
 }
 
+/// Whether it has anything of a round, of who takes part, or of the history.
+fn tells_of_rounds(channel: Channel, message: &Bytes) -> bool {
+    match channel {
+        Channel::Protocol => !wire::is_bundle_refusal(message),
+        Channel::Bulk => !matches!(Chunk::decode(message), Some((_, Chunk::NotFound | Chunk::Unavailable))),
+        Channel::Control => matches!(
+            Frame::decode(message),
+            Ok(Frame::Shortage(_) | Frame::Exchange(Exchange::Signatures(_)))
+        ),
+        Channel::Consensus => true,
+        Channel::Datagram => false,
+    }
+}
+
 impl Tap for Observed {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.collector.activity(|activity| activity.sent(self.node, &to, channel, &message));
         if self.role == Role::Client && channel == Channel::Protocol {
             self.collector.look(self.node, now(), Seen::Transmits { to, bytes: &message });
+        }
+        if self.is_private && self.role != Role::Client && tells_of_rounds(channel, &message) {
+            self.collector.look(self.node, now(), Seen::Access(Access::Serves(to)));
         }
         if self.is_shown(channel) {
             self.show(Traffic::Sends(&message));

@@ -36,6 +36,7 @@ pub(crate) fn descriptor(statements: Vec<Statement>) -> String {
         min_participants: 1,
         min_servers: None,
         attestation: None,
+        is_private: false,
         archives: Vec::new(),
         client_settings: ClientSettings::default(),
     };

@@ -35,7 +35,9 @@ pub struct Descriptor {
     pub min_servers: Option<u32>,
     /// What clients require of the servers' platforms.
     pub attestation: Option<Required>,
-    /// The base URLs of archives.
+    /// Whether nodes serve rounds and history only to listed ids.
+    pub is_private: bool,
+    /// The base URLs of archives. A private instance has none.
     pub archives: Vec<String>,
     /// What every client uses.
     pub client_settings: ClientSettings,
@@ -75,6 +77,9 @@ impl Descriptor {
         // These have no count, so that a descriptor without them has the same fingerprint in every release.
         for (variable, value) in self.client_settings.iter() {
             fields.vector(variable.as_bytes()).vector(value.as_bytes());
+        }
+        if self.is_private {
+            fields.vector(b"private");
         }
         fields.digest()
     }

@@ -209,10 +209,12 @@ pub enum ConfigError {
     Twice { variable: &'static str, file: &'static str },
     /// The `path` in the `…_FILE` variable `file` could not be read.
     Unreadable { file: &'static str, path: String, why: String },
-    /// A server has a descriptor, but lacks this list.
+    /// A node lacks a list that its descriptor needs.
     Unlisted { variable: &'static str },
     /// A reader has neither a descriptor nor pins.
     NobodyTrusted,
+    /// A reader of a private instance has neither a key nor a running client.
+    NoReaderKey,
     /// A variable or a flag that publishes as the client starts.
     OnlyForTests { what: &'static str },
 }
@@ -267,12 +269,16 @@ impl fmt::Display for ConfigError {
             }
             Self::Unlisted { variable } => write!(
                 f,
-                "{variable} is not set: members rely on a server with a descriptor to admit only known peers; list \
+                "{variable} is not set: members rely on a node with a descriptor to admit only known peers; list \
                  them there, or use the files of zipnet deployment"
             ),
             Self::NobodyTrusted => f.write_str(
                 "a reader cannot tell genuine records from forged ones without the operators' descriptor: pass it as \
                  --descriptor or ZIPNET_DESCRIPTOR, or name the servers in ZIPNET_SERVERS",
+            ),
+            Self::NoReaderKey => f.write_str(
+                "this instance is private, so a reader needs a key that its operators have listed: pass a member's or \
+                 a reader's secret as --secret-file or ZIPNET_SECRET_FILE",
             ),
             Self::OnlyForTests { what } => write!(
                 f,
@@ -310,9 +316,11 @@ impl ConfigError {
             | Self::Twice { variable, .. }
             | Self::Unreadable { file: variable, .. } => Some(variable),
             Self::MessageTooLong { .. } => Some(MESSAGE),
-            Self::Unknown { .. } | Self::NoText { .. } | Self::NobodyTrusted | Self::OnlyForTests { .. } => {
-                None
-            }
+            Self::Unknown { .. }
+            | Self::NoText { .. }
+            | Self::NobodyTrusted
+            | Self::NoReaderKey
+            | Self::OnlyForTests { .. } => None,
         }
     }
 }

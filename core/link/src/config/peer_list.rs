@@ -19,6 +19,9 @@ const LINES_NAMED: usize = 5;
 /// Begins the line of a pending client. Earlier releases read it as a comment, so they neither admit nor count the client.
 pub const PENDING_PREFIX: &str = "#zipnet:pending";
 
+/// Begins the line of an id that may read a private instance, but not take part.
+pub const READER_PREFIX: &str = "#zipnet:reader";
+
 /// The clients in the file that `ZIPNET_ALLOWED_CLIENTS` names. It is displayed as such a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientList {
@@ -26,6 +29,8 @@ pub struct ClientList {
     pub counted: BTreeSet<PeerId>,
     /// The other clients that may take part.
     pub pending: BTreeSet<PeerId>,
+    /// The ids that may only read.
+    pub readers: BTreeSet<PeerId>,
 }
 
 impl ClientList {
@@ -39,7 +44,8 @@ impl ClientList {
 impl fmt::Display for ClientList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.counted.iter().try_for_each(|client| writeln!(f, "{client}"))?;
-        self.pending.iter().try_for_each(|client| writeln!(f, "{PENDING_PREFIX} {client}"))
+        self.pending.iter().try_for_each(|client| writeln!(f, "{PENDING_PREFIX} {client}"))?;
+        self.readers.iter().try_for_each(|reader| writeln!(f, "{READER_PREFIX} {reader}"))
     }
 }
 
@@ -88,14 +94,16 @@ pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, Strin
 /// # Errors
 /// As [`parse_allowed_clients`].
 pub fn parse_client_list(text: &str) -> Result<ClientList, String> {
-    let unmarked = list_lines(text)
-        .map(|line| line.trim_start_matches(pasted::is_blank).strip_prefix(PENDING_PREFIX).unwrap_or(line));
-    let admitted = parse_allowed_clients(&String::from_iter(unmarked))?;
     let counted = parse_allowed_clients(text)?;
-    Ok(ClientList { pending: admitted.difference(&counted).copied().collect(), counted })
+    let marked = |prefix| {
+        let unmarked = list_lines(text)
+            .map(|line| line.trim_start_matches(pasted::is_blank).strip_prefix(prefix).unwrap_or(line));
+        parse_allowed_clients(&String::from_iter(unmarked)).map(|all| &all - &counted)
+    };
+    Ok(ClientList { pending: marked(PENDING_PREFIX)?, readers: marked(READER_PREFIX)?, counted })
 }
 
-/// Like [`parse_client_list`], but ignores the pending clients.
+/// Like [`parse_client_list`], but ignores pending clients and readers.
 ///
 /// # Errors
 /// A message that names the invalid lines. It does not quote them, because the path may lead to a secret by mistake.
@@ -183,7 +191,8 @@ mod tests {
         let text = format!(
             "\u{feff} #zipnet:pending {two} # Ann\r{one} # pending\n# pending {three}\n#zipnet:pending {one}"
         );
-        let list = ClientList { counted: [one].into(), pending: [two].into() };
+        let list =
+            ClientList { counted: [one].into(), pending: [two].into(), readers: [PeerId([3; 32])].into() };
         assert_eq!(parse_client_list(&text).as_ref(), Ok(&list));
         assert_eq!(parse_client_list(&list.to_string()).as_ref(), Ok(&list));
         assert_eq!(parse_peer_list(&list.to_string()), Ok(list.counted), "as earlier releases read it");

@@ -9,7 +9,9 @@ use super::{Config, ConfigError, Part};
 /// A message hides among nobody in a smaller round.
 const FLOOR_MIN: u32 = 2;
 
-pub(super) fn is_test(env: &BTreeMap<String, String>) -> bool {
+/// Whether these variables set the switch for tests.
+#[must_use]
+pub fn is_test(env: &BTreeMap<String, String>) -> bool {
     env.get(TEST_SWITCH).is_some_and(|value| value == "true")
 }
 
@@ -23,6 +25,12 @@ impl Config {
     #[must_use]
     pub const fn may_write(&self) -> bool {
         self.descriptor.is_some() || self.is_test
+    }
+
+    /// Whether the instance serves rounds and history only to listed ids.
+    #[must_use]
+    pub fn is_private(&self) -> bool {
+        self.descriptor.as_ref().is_some_and(|descriptor| descriptor.is_private)
     }
 
     /// The lowest participant floor that a client may have.
@@ -47,6 +55,9 @@ impl Config {
     /// The settings that leave a node open, although its descriptor makes members rely on it.
     pub(super) fn unsafe_settings(&self) -> Vec<ConfigError> {
         match &self.part {
+            Part::Server(_) | Part::Aggregator(_) if self.is_private() && self.allowed_clients.is_none() => {
+                vec![ConfigError::Unlisted { variable: ALLOWED_CLIENTS }]
+            }
             _ if self.is_test => Vec::new(),
             Part::Server(part) if self.descriptor.is_some() => {
                 let is_gated = self.wanted.gate.is_some();

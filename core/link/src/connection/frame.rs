@@ -11,13 +11,13 @@
 //! |---|---|---|---|---|---|---|
 //! | hello | read | | | | | |
 //! | hello-refused, goodbye | read | read | read | read | read | read |
-//! | welcome | | read | | read | read | read |
+//! | welcome, credential | | read | | read | read | read |
 //! | ping | | | | read | read | read |
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
 //! | compact-records-wanted, relay-wanted, relay-offered, lists, statement-digests | | | | | | read |
-//! | abridged-wanted, archive-offered, chunk-wanted, history, shortage, offer | | | | | | read |
+//! | abridged-wanted, archive-offered, chunk-wanted, history, shortage, offer, unlisted | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
 //! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
@@ -40,6 +40,7 @@ use zipnet_core::wire::{SERVERS_MAX, append, is_canonical};
 pub use zipnet_facts::{Farewell, Refusal};
 
 use crate::committee::consensus::MEMBERS_MAX;
+use crate::connection::credential::Credential;
 use crate::connection::download::{CHUNK_BYTES_MAX, NAME_LEN_MAX, Range};
 use crate::connection::gossip::book::{DIGEST_LEN_MAX, ENTRIES_LEN_MAX, PeerEntry};
 use crate::connection::offer::Offer;
@@ -167,6 +168,11 @@ pub enum Frame {
     Shortage(Option<Shortage>),
     /// Between servers and aggregators: what the sender's operator has applied, or that it no longer says.
     Offer(Option<Offer>),
+    /// From a reader of a private instance, right after its hello.
+    Credential(Box<Credential>),
+    /// To a client or reader: the instance is private, and the sender does not list the receiver. It only explains why
+    /// no round arrives.
+    Unlisted,
 }
 
 /// The longest history in a frame.
@@ -344,6 +350,8 @@ const CHUNK_WANTED: u8 = 26;
 const HISTORY: u8 = 27;
 const SHORTAGE: u8 = 28;
 const OFFER: u8 = 29;
+const CREDENTIAL: u8 = 30;
+const UNLISTED: u8 = 31;
 
 impl Frame {
     /// As many [`Frame::Peers`] as these entries need.
@@ -383,6 +391,8 @@ impl Frame {
             Self::History(text) => body(HISTORY, text),
             Self::Shortage(shortage) => body(SHORTAGE, shortage),
             Self::Offer(offer) => body(OFFER, offer),
+            Self::Credential(credential) => body(CREDENTIAL, credential),
+            Self::Unlisted => body(UNLISTED, &()),
             Self::Lists(lists) => body(LISTS, lists),
             Self::StatementDigests(digests) => body(STATEMENT_DIGESTS, digests),
             Self::Members { log, index, voters } => body(MEMBERS, &(log, index, voters)),
@@ -467,6 +477,8 @@ impl Frame {
             HISTORY => Self::History(fields(rest, trailing)?),
             SHORTAGE => Self::Shortage(fields(rest, trailing)?),
             OFFER => Self::Offer(fields(rest, trailing)?),
+            CREDENTIAL => Self::Credential(fields(rest, trailing)?),
+            UNLISTED => fields(rest, trailing).map(|()| Self::Unlisted)?,
             kind => return Err(FrameError::Kind(kind)),
         };
         if frame.within_limits() { Ok(frame) } else { Err(FrameError::Limit) }
@@ -486,6 +498,8 @@ impl Frame {
             Self::History(_) => "history",
             Self::Shortage(_) => "shortage",
             Self::Offer(_) => "offer",
+            Self::Credential(_) => "credential",
+            Self::Unlisted => "unlisted",
             Self::Lists(_) => "lists",
             Self::Ping { .. } => "ping",
             Self::Pong { .. } => "pong",
@@ -511,7 +525,7 @@ impl Frame {
         match self {
             Self::Hello(_) => matches!(stage, Stage::Fresh),
             Self::HelloRefused { .. } | Self::Goodbye { .. } => true,
-            Self::Welcome => {
+            Self::Welcome | Self::Credential(_) => {
                 matches!(stage, Stage::Examined | Stage::Waiting | Stage::Used | Stage::Linked)
             }
             Self::Ping { .. } => matches!(stage, Stage::Waiting | Stage::Used | Stage::Linked),
@@ -531,6 +545,7 @@ impl Frame {
             | Self::History(_)
             | Self::Shortage(_)
             | Self::Offer(_)
+            | Self::Unlisted
             | Self::Lists(_)
             | Self::Exchange(_)
             | Self::StatementsKnown(_)
@@ -567,6 +582,8 @@ impl Frame {
             Self::Exchange(_)
             | Self::HelloRefused { .. }
             | Self::Welcome
+            | Self::Credential(_)
+            | Self::Unlisted
             | Self::CompactRecordsWanted
             | Self::AbridgedWanted
             | Self::ArchiveOffered

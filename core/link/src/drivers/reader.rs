@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::{Effect, Input, Report};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::signatures::descriptor::Operators;
@@ -12,12 +13,14 @@ use zipnet_core::types::time::Time;
 
 use crate::config::{Config, ReaderPart};
 use crate::connection::admit::ConnectionId;
+use crate::connection::frame::Frame;
 pub use crate::control::Consumer;
 use crate::control::{Controls, Exit, Output};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use crate::endpoint::{Endpoint, RESEND, Startup};
+use crate::event::Event;
 use crate::host::Host;
 use crate::status::{NodeView, ReaderView, start_ahead_of_log};
 
@@ -54,9 +57,34 @@ pub async fn run<H: Host>(
     let (runner, warnings) =
         (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
-    let mut driver = ReaderDriver { runner, local_pins, pins, from, warnings, output, consumer };
+    let mut driver = ReaderDriver {
+        runner,
+        local_pins,
+        pins,
+        from,
+        warnings,
+        unlisted_by: BTreeSet::new(),
+        output,
+        consumer,
+    };
     driver.runner.rounds.describe(config);
     Ok(endpoint.run(&mut driver, controls).await)
+}
+
+/// Any peer can claim not to list a reader, so only this many are reported.
+const UNLISTED_WARNINGS_MAX: usize = 8;
+
+fn unlisted(config: &Config, peer: PeerId) -> String {
+    let peer = peer.short();
+    match config.reader_key.as_deref().map(|secret| Identity::from_secret(secret).peer()) {
+        Some(key) => {
+            format!("peer={peer} sends no rounds to this reader: ask the operators to list its key {key}")
+        }
+        None => format!(
+            "peer={peer} sends no rounds, because the instance is private: read it with its current descriptor and \
+             a listed key"
+        ),
+    }
 }
 
 struct ReaderDriver<H: Host> {
@@ -68,6 +96,8 @@ struct ReaderDriver<H: Host> {
     /// The round at which the owner asked to start.
     from: Option<Round>,
     warnings: Warnings,
+    /// The peers that have said that they do not list this reader.
+    unlisted_by: BTreeSet<PeerId>,
     output: Output,
     consumer: Option<Arc<dyn Consumer>>,
 }
@@ -105,6 +135,22 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             self.consumer.iter().for_each(|consumer| consumer.report(report));
         }
         Some(effect)
+    }
+
+    fn frame(
+        &mut self,
+        endpoint: &mut Endpoint<H>,
+        _: ConnectionId,
+        peer: PeerId,
+        frame: Frame,
+    ) -> Option<Frame> {
+        if frame == Frame::Unlisted
+            && self.unlisted_by.len() < UNLISTED_WARNINGS_MAX
+            && self.unlisted_by.insert(peer)
+        {
+            endpoint.host.observe(Event::Warned(unlisted(&endpoint.config, peer)));
+        }
+        Some(frame)
     }
 
     fn statements_changed(&mut self, host: &H, operators: &Operators) {

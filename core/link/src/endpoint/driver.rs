@@ -133,6 +133,9 @@ pub trait Handshake<H: Host> {
     /// Called when a connection has become a link, before the machine is told.
     fn linked(&mut self, _: &Endpoint<H>, _: ConnectionId, _: PeerId, _: Role) {}
 
+    /// Called when a private instance begins to serve a peer that was linked before it was listed.
+    fn served(&self, _: &Endpoint<H>, _: PeerId) {}
+
     /// The links that a new link with a peer of this role has made unnecessary.
     fn spare_links(&self, _: &Endpoint<H>, _: Role) -> Vec<ConnectionId> {
         Vec::new()
@@ -213,6 +216,11 @@ pub trait Peers<H: Host> {
 
     /// The committee's servers and aggregator, as far as the role knows them. Connection capacity is reserved for them.
     fn members(&self) -> BTreeSet<PeerId> {
+        BTreeSet::new()
+    }
+
+    /// The servers, aggregators and relays to which this role sends the rounds of a private instance.
+    fn listed_nodes(&self) -> BTreeSet<PeerId> {
         BTreeSet::new()
     }
 

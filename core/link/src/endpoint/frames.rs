@@ -7,6 +7,7 @@ use futures_channel::mpsc;
 use futures_util::SinkExt;
 use zipnet_core::machine::Input;
 use zipnet_core::types::id::{PeerId, RaftId, Role};
+use zipnet_core::wire;
 use zipnet_core::wire::abridged::Rosters;
 
 use super::Endpoint;
@@ -93,6 +94,12 @@ impl<H: Host> Endpoint<H> {
             Channel::Protocol => {
                 // Later messages may depend on the roster of one that is dropped.
                 let bytes = self.restore_message(id, message);
+                if let Some(copies) = &mut self.record_copies
+                    && wire::is_about_record(&bytes)
+                {
+                    // A receiver that falls behind gets the records from the history.
+                    drop(copies.try_send(bytes.clone()));
+                }
                 if !self.reader_awaits_statements() {
                     self.feed(driver, Input::Received { from: peer, bytes });
                 }
@@ -147,6 +154,14 @@ impl<H: Host> Endpoint<H> {
         if limit.is_some_and(|(kind, rate)| !self.rate_limiter.take(self.host.now(), peer, kind, rate)) {
             return self.rejected(frame.name(), "too-often", peer);
         }
+        if let Frame::ChunkWanted { request, .. } = frame
+            && let Some(entry) = self.links.get(id).filter(|entry| !entry.access.is_served())
+        {
+            return entry
+                .connection
+                .send(Channel::Bulk, Chunk::Unavailable.encode(request))
+                .unwrap_or_default();
+        }
         let Some(frame) = driver.frame(self, id, peer, frame) else { return };
         match frame {
             Frame::Hello(hello) => self.greeted(driver, id, peer, *hello),
@@ -190,6 +205,7 @@ impl<H: Host> Endpoint<H> {
                 }
             }
             Frame::Offer(offer) => self.offer_received(driver, id, offer),
+            Frame::Credential(credential) => self.credential_received(driver, id, &credential),
             Frame::PeersWanted { have } => {
                 Frame::peers(&self.book.newer_than(&have)).for_each(|frame| self.links.send(id, &frame));
             }
@@ -207,7 +223,7 @@ impl<H: Host> Endpoint<H> {
             | Frame::QuotesWanted { .. }
             | Frame::ChunkWanted { .. }
             | Frame::History(_) => self.rejected(frame.name(), "wrong-role", peer),
-            Frame::Members { .. } | Frame::Checkpoint { .. } | Frame::Vitals(_) => {}
+            Frame::Members { .. } | Frame::Checkpoint { .. } | Frame::Vitals(_) | Frame::Unlisted => {}
         }
     }
 }

@@ -63,6 +63,7 @@ impl<H: Host> Endpoint<H> {
         let mut hello = self.own.hello(&exporter, &peer, present);
         hello.attestation = self.evidence(&exporter, &peer);
         self.links.send(id, &Frame::Hello(Box::new(hello)));
+        self.show_credential(id, &exporter);
         drop(H::Runtime::spawn(read(id, connection, self.inbox.arrivals.clone())));
     }
 
@@ -130,7 +131,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Whether a peer whose hello was accepted has proven the committee secret to this node.
-    fn is_proven(&self, role: Role) -> bool {
+    pub(super) fn is_proven(&self, role: Role) -> bool {
         role == Role::Server && self.own.committee_secret.is_some()
     }
 
@@ -362,6 +363,7 @@ impl<H: Host> Endpoint<H> {
     /// Makes a connection a link, once both ends use it.
     fn establish(&mut self, driver: &mut dyn Driver<H>, id: ConnectionId) {
         let Some((peer, role)) = self.links.establish(id) else { return };
+        self.decide_access(driver, id);
         if role == Role::Server {
             self.admission.accepted(peer);
         }

@@ -13,6 +13,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, PeerId, Role};
 use zipnet_core::types::time::Time;
 
+use super::access::Access;
 use super::offers::LinkOffers;
 use super::records::Forms;
 use crate::connection::admit::evidence::{Judged, Question};
@@ -40,6 +41,7 @@ pub struct Entry<N> {
     /// The peer's round parameters, if its hello was refused for them.
     pub(super) other_params: Option<RoundParams>,
     pub(super) forms: Forms,
+    pub(super) access: Access,
     /// The allow-lists that the peer claims to have.
     pub(super) lists: Lists,
     pub(super) offers: LinkOffers,
@@ -276,6 +278,7 @@ impl<N: Connection> Links<N> {
                 quote: None,
                 other_params: None,
                 forms: Forms::default(),
+                access: Access::default(),
                 lists: Lists::default(),
                 offers: LinkOffers::default(),
                 offers_archive: false,
@@ -417,6 +420,13 @@ impl<N: Connection> Links<N> {
     /// Sends a frame to a linked peer.
     pub fn send_frame(&self, peer: &PeerId, frame: &Frame) {
         self.send_to(peer, Channel::Control, frame.encode().into());
+    }
+
+    /// Like [`Self::send_frame`], for a frame that tells of rounds, and so is only for the peers that may read them.
+    pub fn send_if_served(&self, peer: &PeerId, frame: &Frame) {
+        if self.link(peer).is_some_and(|entry| entry.access.is_served()) {
+            self.send_frame(peer, frame);
+        }
     }
 
     /// Sends a message to a linked peer. Delivery is best effort: the sender retries.

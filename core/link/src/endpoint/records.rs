@@ -7,7 +7,7 @@ use bytes::Bytes;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire::abridged::{self, Abridged, Rosters};
-use zipnet_core::wire::compact;
+use zipnet_core::wire::{self, compact};
 
 use super::Endpoint;
 use crate::connection::admit::ConnectionId;
@@ -77,6 +77,9 @@ impl<H: Host> Endpoint<H> {
     /// Sends a message of the machine. Delivery is best effort: the machine retries.
     pub(super) fn send_message(&mut self, to: &PeerId, message: Arc<[u8]>, last: &mut LastForms) {
         let Some(entry) = self.links.link_mut(to) else { return };
+        if !entry.access.is_served() && !wire::is_bundle_refusal(&message) {
+            return;
+        }
         let (params, forms) = (&self.own.params, &mut entry.forms);
         let abridged = forms.sent.as_mut().and_then(|sent| last.abridge(params, &message, sent));
         let may_compress = forms.wants_compact_records && compact::is_record(&message);

@@ -206,6 +206,7 @@ impl<H: Host> Startup<H> {
             statements,
             downloads: Downloads::default(),
             offers: Offers::default(),
+            record_copies: None,
             stalls: Stalls { logged: Vec::new(), explained_at: now, unagreed_at: now },
             started: now,
             housekeeping_at: now,

@@ -102,8 +102,8 @@ impl OwnRounds {
             return;
         }
         self.finalized = self.finalized.saturating_add(1);
-        let (round, participants) = (record.round, record.participants.count_ones());
-        self.last = Some((Finalized { round, participants, age: Duration::ZERO }, now));
+        let participants = record.participants.count_ones();
+        self.last = Some((Finalized { round: record.round, participants, age: Duration::ZERO }, now));
     }
 
     /// Lists a record that a client has seen, or updates its signatures.

@@ -243,6 +243,12 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         !server.is_registered() && !server.is_retiring()
     }
 
+    fn served(&self, node: &Node<W, C>, peer: PeerId) {
+        if node.links.link(&peer).and_then(Entry::role) == Some(Role::Aggregator) {
+            self.shortage.greet(node, &peer);
+        }
+    }
+
     fn unlinked(&mut self, node: &Node<W, C>, gone: &Gone) {
         if let Some(LinkedServer { id, .. }) = self.servers.remove(&gone.peer) {
             lock(&self.routes.0).remove(&id);
@@ -296,6 +302,13 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for ServerDriver<W, C> {
 
     fn members(&self) -> BTreeSet<PeerId> {
         self.known_servers().into_iter().chain(self.aggregator()).collect()
+    }
+
+    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+        let mut nodes = self.members();
+        nodes.extend(self.part.allowed.iter().flatten());
+        nodes.extend(self.part.aggregator.iter().chain(&self.part.standbys));
+        nodes
     }
 
     fn servers_of_log(&self) -> BTreeSet<PeerId> {

@@ -22,7 +22,7 @@ impl Announced {
     ) {
         if std::mem::replace(&mut self.0, now) != now {
             for peer in roles.iter().flat_map(|role| node.links.peers(*role)) {
-                node.links.send_frame(&peer, &Frame::Shortage(now));
+                node.links.send_if_served(&peer, &Frame::Shortage(now));
             }
         }
     }
@@ -30,7 +30,7 @@ impl Announced {
     /// Tells a newly linked peer.
     pub(crate) fn greet<W: Observer, C: Checks>(&self, node: &Node<W, C>, peer: &PeerId) {
         if self.0.is_some() {
-            node.links.send_frame(peer, &Frame::Shortage(self.0));
+            node.links.send_if_served(peer, &Frame::Shortage(self.0));
         }
     }
 }

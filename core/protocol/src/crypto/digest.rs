@@ -132,6 +132,8 @@ contexts! {
     LogId = "zipnet v1 log id",
     /// [`crate::signatures::history::History`], signed by an operator's offline key.
     OperatorHistory = "zipnet v1 operator history",
+    /// A reader's connection, signed by a listed key. Used by `zipnet_link`.
+    Credential = "zipnet v1 reader credential",
 }
 
 /// Stands in for the trailing zero bytes that a [`Bitmap`] does not store.

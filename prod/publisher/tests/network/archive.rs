@@ -277,6 +277,7 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
         min_participants: 2,
         min_servers: None,
         attestation: None,
+        is_private: false,
         archives: Vec::new(),
         client_settings: ClientSettings::default(),
     };

@@ -31,7 +31,7 @@ pub(crate) fn command() -> Command {
              collided, dropped or unknown",
         )
         .after_help(
-            "Keep the client running at all times: the participants of a round are public, so a client \
+            "Keep the client running at all times: readers see who takes part in a round, so a client \
              that joins for one message is identified as its author. Run this command at the client's own \
              machine: remote use, as over SSH, reveals the author to an observer of that connection.\
              \n\nExit codes: 0 every message \

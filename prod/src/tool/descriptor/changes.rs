@@ -82,6 +82,7 @@ pub(in crate::tool) fn between(old: &Descriptor, new: &Descriptor) -> Vec<Change
     compare("server floor", &servers, new.min_servers < old.min_servers);
     let operators = |it: &Descriptor| it.operators.min_operators();
     compare("operator floor", &|it| operators(it).to_string(), operators(new) < operators(old));
+    compare("readers", &|it| show::audience(it).to_owned(), !new.is_private);
     let level = |it: &Descriptor| it.attestation.map(|required| required.countersignatures);
     compare("attestation", &|it| show::attestation(it).to_owned(), level(new) < level(old));
     if old.attestation.is_some() && new.attestation.is_some() {

@@ -37,6 +37,7 @@ pub(super) fn command() -> Command {
              the fingerprint",
         ))
         .args(floor_arguments())
+        .args(audience_arguments())
         .args([
             flags::option("universe", "NAME").help("ZIPNET_UNIVERSE of the instance, if it is not the default"),
             flags::option("release-key", "KEY")
@@ -73,6 +74,26 @@ pub(in crate::tool) fn floor_arguments() -> [Arg; 3] {
     ]
 }
 
+/// The flags that [`set_audience`] reads.
+pub(in crate::tool) fn audience_arguments() -> [Arg; 2] {
+    [
+        flags::switch("private")
+            .help("Serve rounds and history only to the members and readers on the nodes' lists"),
+        flags::switch("public")
+            .conflicts_with("private")
+            .help("Let anybody read, and allow archives on web servers"),
+    ]
+}
+
+/// Sets who may read, and returns whether a flag says so.
+pub(in crate::tool) fn set_audience(descriptor: &mut Descriptor, matches: &ArgMatches) -> bool {
+    let is_chosen = matches.get_flag("private") || matches.get_flag("public");
+    if is_chosen {
+        descriptor.is_private = matches.get_flag("private");
+    }
+    is_chosen
+}
+
 pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
     let statements: Vec<_> = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
@@ -87,6 +108,7 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
         None => with_defaults(statements, params, None, FLOOR)?,
     };
     set_floors(&mut descriptor, matches)?;
+    set_audience(&mut descriptor, matches);
     set_others(&mut descriptor, matches);
     client_settings::edit(&mut descriptor, matches)?;
     let text = descriptor.text();
@@ -110,8 +132,9 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
             changes::between(old, &descriptor).iter().for_each(|change| terminal::to_stderr(&change.text))
         }
         None => terminal::to_stderr(&format!(
-            "floors: {}\nattestation: {}",
+            "floors: {}\nreaders: {}\nattestation: {}",
             show::floors(&descriptor),
+            show::audience(&descriptor),
             show::attestation(&descriptor)
         )),
     }
@@ -133,7 +156,7 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
     Ok(0)
 }
 
-/// A descriptor in the default universe, without attestation or archives.
+/// A public descriptor in the default universe, without attestation or archives.
 pub(in crate::tool) fn with_defaults(
     statements: Vec<Statement>,
     params: RoundParams,
@@ -150,6 +173,7 @@ pub(in crate::tool) fn with_defaults(
         min_participants,
         min_servers: None,
         attestation: None,
+        is_private: false,
         archives: Vec::new(),
         client_settings: ClientSettings::default(),
     })

@@ -6,22 +6,23 @@ mod served_history;
 mod term_end;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
+use clap::{Arg, ArgMatches, Command};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
-use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR};
-use zipnet_node::config::{Build, Config, content_key};
+use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, SECRET_FILE};
+use zipnet_node::config::{Build, Config, ConfigError, content_key};
 use zipnet_node::descriptor::{Descriptor, address_hints, parse_statement};
 use zipnet_node::event::Event;
 use zipnet_node::node::{Distribution, Handle};
 use zipnet_transport::client::Embedded;
+use zipnet_transport::settings::read_named_files;
 
 use self::guard::Guard;
 use self::history::HistoryUpdate;
@@ -40,7 +41,7 @@ const FETCH: Duration = Duration::from_secs(3);
 pub(super) fn command() -> Command {
     Command::new("publish")
         .about("Send an operator's statement to the running instance, and wait until an aggregator serves it; \
-             needs no key or local node")
+             needs no operator key or local node")
         .after_help(
             "A statement that names a new server is sent once that server takes part in rounds. If the operator's \
              history is in the folder `history` beside the descriptor, it is sent first.\n\n\
@@ -50,9 +51,18 @@ pub(super) fn command() -> Command {
         .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
         .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
+        .arg(secret_flag())
         .arg(flags::switch("refresh").help("Afterwards, write the instance's current statements into the descriptor"))
         .arg(flags::switch("force").help("Publish it even if it stops all rounds, or ends the log that the nodes serve"))
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
+}
+
+/// The flag of [`Publication::secret_file`].
+pub(crate) fn secret_flag() -> Arg {
+    file_option("secret-file").help(
+        "Secret of one of your nodes, with which the rounds of a private instance are read. It is needed to name a new \
+         server or to end a log",
+    )
 }
 
 /// What to publish, and how. The fields are the command's arguments.
@@ -60,6 +70,8 @@ pub(crate) struct Publication<'a> {
     pub(crate) statement: &'a Path,
     pub(crate) descriptor: &'a Path,
     pub(crate) bootstrap: Option<&'a String>,
+    /// The file of a listed secret, for a private instance.
+    pub(crate) secret_file: Option<PathBuf>,
     pub(crate) refreshes: bool,
     pub(crate) is_forced: bool,
     pub(crate) within: Duration,
@@ -72,6 +84,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         statement: required_path(matches, "statement"),
         descriptor: required_path(matches, "descriptor"),
         bootstrap: matches.get_one("bootstrap"),
+        secret_file: matches.get_one("secret-file").cloned(),
         refreshes: matches.get_flag("refresh"),
         is_forced: matches.get_flag("force"),
         within: *matches.get_one("within").expect("it has a default"),
@@ -89,6 +102,13 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
         return Err(superseded(&statement, newer));
     }
     let mut config = reader_config(descriptor.clone(), publication)?;
+    let is_blind = descriptor.is_private && config.secret.is_none();
+    if is_blind && !publication.is_forced && guard::needs_records(&descriptor, &statement) {
+        bail!(
+            "this instance is private, and the statement must be checked against its rounds: pass the secret of one \
+             of your nodes as --secret-file"
+        );
+    }
     let known = config.bootstrap.clone();
     config
         .bootstrap
@@ -184,14 +204,19 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
 
 fn reader_config(descriptor: Descriptor, publication: &Publication<'_>) -> Result<Config, CliError> {
     // The statement is public and signed, so it needs no attested recipient.
-    let text = Descriptor { attestation: None, ..descriptor }.text();
-    let mut variables = BTreeMap::from([
-        (DESCRIPTOR.to_owned(), publication.descriptor.display().to_string()),
-        (content_key(DESCRIPTOR), text),
-    ]);
+    let descriptor = Descriptor { attestation: None, ..descriptor };
+    let explain =
+        |mistakes: Vec<ConfigError>| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; ");
+
+    let mut variables = BTreeMap::new();
+    if let Some(path) = publication.secret_file.as_ref().filter(|_| descriptor.is_private) {
+        variables.insert(SECRET_FILE.to_owned(), path.display().to_string());
+        read_named_files(Role::Client, &mut variables).map_err(explain)?;
+    }
+    variables.insert(DESCRIPTOR.to_owned(), publication.descriptor.display().to_string());
+    variables.insert(content_key(DESCRIPTOR), descriptor.text());
     variables.extend(publication.bootstrap.map(|peers| (BOOTSTRAP.to_owned(), peers.clone())));
-    let (config, _) = Config::reader_from_env(&variables, Build::CURRENT)
-        .map_err(|mistakes| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; "))?;
+    let (config, _) = Config::reader_from_env(&variables, Build::CURRENT).map_err(explain)?;
     Ok(config)
 }
 

@@ -140,6 +140,10 @@ fn floors_with(descriptor: &Descriptor, participants: &str) -> String {
     format!("{participants} participants, {servers}, {least} of {all} operators")
 }
 
+pub(super) const fn audience(descriptor: &Descriptor) -> &'static str {
+    if descriptor.is_private { "only listed ids (private)" } else { "anybody (public)" }
+}
+
 pub(super) const fn attestation(descriptor: &Descriptor) -> &'static str {
     match descriptor.attestation {
         None => "not required",
@@ -208,6 +212,7 @@ fn rows_with(descriptor: &Descriptor, participants: &str) -> Vec<String> {
         row("universe", universe),
         row("rounds", &rounds),
         row("floors", &floors_with(descriptor, participants)),
+        row("readers", &audience(descriptor)),
         row("attestation", &attestation(descriptor)),
     ];
     rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));

@@ -45,6 +45,8 @@ pub(in crate::tool) struct Membership {
     /// The client writes only into rounds with at least this many participants.
     floor: u32,
     message_bytes_max: usize,
+    /// Who can read the messages, as a sentence.
+    audience: &'static str,
 }
 
 impl Membership {
@@ -57,6 +59,7 @@ impl Membership {
             request: member_request(instance, member),
             floor: descriptor.min_participants.max(2),
             message_bytes_max,
+            audience: wording::audience(descriptor.is_private),
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::word;
 use crate::{files, terminal};
 
-const CLIENT: &str = "client";
+pub(super) const CLIENT: &str = "client";
 const SECRET: &str = "secret";
 pub(super) const REQUEST: &str = "member.request";
 /// The address of the page, with its token. It is valid only while the folder is locked.

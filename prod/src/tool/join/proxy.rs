@@ -87,7 +87,7 @@ pub(super) fn announce(url: &str) {
 }
 
 /// A file that cannot be used is an error, and never means a direct connection.
-fn stored(folder: &Path) -> Result<Option<String>, CliError> {
+pub(super) fn stored(folder: &Path) -> Result<Option<String>, CliError> {
     let path = folder.join(FILE);
     if path.symlink_metadata().is_err_and(|reason| reason.kind() == ErrorKind::NotFound) {
         return Ok(None);

@@ -54,7 +54,8 @@ impl Settings {
     }
 
     fn load(&self, descriptor: &Descriptor, own: &[(&str, &str)]) -> Result<Config, CliError> {
-        let (key, text) = (content_key(DESCRIPTOR), descriptor.text());
+        let key = content_key(DESCRIPTOR);
+        let text = descriptor.text();
         let mut variables = BTreeMap::from([(DESCRIPTOR, FILE), (key.as_str(), text.as_str())]);
         variables.extend(self.0.iter().map(|(variable, value)| (variable.name, value.as_str())));
         variables.extend(own.iter().copied());

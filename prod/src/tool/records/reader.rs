@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -11,14 +11,18 @@ use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
-    MIN_SERVERS, NUM_SLOTS, PROXY, RELEASE_KEY, ROW_BYTES, SERVERS, SLOT_BYTES, TAG_LEN, TCP, UNIVERSE,
+    MIN_SERVERS, NUM_SLOTS, PROXY, RELEASE_KEY, ROW_BYTES, SECRET, SECRET_FILE, SERVERS, SLOT_BYTES,
+    STATE_DIR, TAG_LEN, TCP, UNIVERSE,
 };
 use zipnet_reader::Positions;
+use zipnet_transport::addresses::instance_folder;
 
 use crate::error::{CliError, Outcome};
+use crate::tool::{join, node};
 use crate::{flags, terminal};
 
-/// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine, and is ignored.
+/// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine. Only a private
+/// instance needs their secret and state folder.
 const READ: [&str; 18] = [
     DESCRIPTOR,
     INSTANCE,
@@ -52,7 +56,12 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
         let help = format!("{help}; the variable is {}", variable.name);
         command = command.arg(flags::argument(variable).help(help));
     }
+    let secret_file = Variable::named(SECRET_FILE).expect("it is in the table");
     command
+        .arg(flags::argument(secret_file).help(
+            "Secret of a member or a listed reader, for a private instance; the variable is ZIPNET_SECRET_FILE \
+             [default: that of your membership]",
+        ))
         .arg(
             flags::option("listen", "ADDR")
                 .value_parser(clap::value_parser!(SocketAddr))
@@ -121,21 +130,39 @@ pub(super) fn checked_config(
     {
         terminal::to_stderr("warning: --bootstrap is not set, so this reader has no node to contact");
     }
-    config(matches, environment).map_err(|mistakes| CliError::config(mistakes.to_string().lines()))
+    let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
+    let mut variables = variables(matches, environment);
+    let plain = config(&variables, matches).map_err(explain)?;
+    let Some(descriptor) = plain.private_descriptor().filter(|_| !is_offline) else { return Ok(plain) };
+
+    let mut folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
+    if let Some(path) = matches.get_one::<String>(SECRET_FILE) {
+        variables.insert(SECRET_FILE.to_owned(), path.clone());
+    } else if let Some(secret) =
+        [SECRET_FILE, SECRET].into_iter().find_map(|name| environment.get_key_value(name))
+    {
+        variables.insert(secret.0.clone(), secret.1.clone());
+    } else if let Some(member) = join::member_access(descriptor, environment)? {
+        variables.insert(SECRET.to_owned(), member.secret);
+        variables.entry(PROXY.to_owned()).or_insert(member.proxy.unwrap_or_default());
+        folders.push(member.client_folder);
+    } else if let Ok(parent) = instance_folder(environment, descriptor.operators.instance().name()) {
+        folders.extend(node::folders(&parent));
+    }
+    Ok(config(&variables, matches).map_err(explain)?.client_folders(folders))
 }
 
-pub(super) fn config(
+/// The values of the variables that a reader uses, from their flags or the environment.
+pub(super) fn variables(
     matches: &ArgMatches,
     environment: &BTreeMap<String, String>,
-) -> Result<Config, Mistakes> {
-    let mut variables = BTreeMap::new();
-    for variable in READ {
-        let given = matches.get_one::<String>(variable).or_else(|| environment.get(variable));
-        if let Some(value) = given {
-            variables.insert(variable.to_owned(), value.clone());
-        }
-    }
-    let mut config = Config::from_variables(&variables)?;
+) -> BTreeMap<String, String> {
+    let value = |name: &str| matches.get_one::<String>(name).or_else(|| environment.get(name)).cloned();
+    READ.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
+}
+
+pub(super) fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
+    let mut config = Config::from_variables(variables)?;
     if let Some(address) = matches.get_one::<SocketAddr>("listen") {
         config = config.listen(*address);
     }

@@ -360,7 +360,7 @@ mod tests {
     use zipnet::{Message, Verdict};
     use zipnet_facts::variable::ATTESTATION;
 
-    use super::reader::{config, round};
+    use super::reader::{config, round, variables};
     use super::style::{record, remarks};
     use super::*;
 
@@ -576,7 +576,8 @@ mod tests {
         let presents = |flags: &[&str], variable: &str| {
             let matches = command().get_matches_from([&["tail", "--instance", "acme"], flags].concat());
             let environment = BTreeMap::from([(ATTESTATION.to_owned(), variable.to_owned())]);
-            format!("{:?}", config(&matches, &environment).unwrap()).contains("quotes: true")
+            format!("{:?}", config(&variables(&matches, &environment), &matches).unwrap())
+                .contains("quotes: true")
         };
         assert!(presents(&[], "tdx") && presents(&["--attestation", "tdx"], ""));
         assert!(!presents(&[], "") && !presents(&["--attestation", "none"], "tdx"));
@@ -589,7 +590,7 @@ mod tests {
         let environment =
             [("ZIPNET_COMMITTEE_SECRET", "x"), ("ZIPNET_STATE_DIR", "/x"), ("ZIPNET_INSTANCE", "other")];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let config = format!("{:?}", config(&matches, &environment).unwrap());
+        let config = format!("{:?}", config(&variables(&matches, &environment), &matches).unwrap());
         assert!(config.contains("acme.mainnet") && config.contains("Round(7)"), "{config}");
         assert!(!config.contains("/x") && !config.contains("other"), "{config}");
         assert!(round("r7").is_ok() && round("7").is_ok() && round("seven").is_err());

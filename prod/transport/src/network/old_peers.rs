@@ -28,7 +28,10 @@ impl OldPeers {
 
     /// Warns if an inbound handshake has failed for that reason.
     pub(super) fn examine(&self, failure: &quinn::ConnectionError) {
-        let Some(warn) = self.warn.get().filter(|_| tls::is_other_release(failure)) else { return };
+        if !tls::is_other_release(failure) {
+            return;
+        }
+        let Some(warn) = self.warn.get() else { return };
         let mut warned_at = lock(&self.warned_at);
         if warned_at.is_none_or(|at| at.elapsed() >= INTERVAL) {
             *warned_at = Some(Instant::now());

@@ -51,9 +51,11 @@ impl Signatures {
                     && let Some(took) = server.times.pop_front().map(|first| now.since(first))
                     && took < server.interval * ROUNDS / 2
                 {
-                    let (name, took, each) = (&subject.name, took.as_millis(), server.interval.as_millis());
                     return Err(format!(
-                        "{name} signs {ROUNDS} first rounds in {took} ms, not one in {each} ms"
+                        "{} signs {ROUNDS} first rounds in {} ms, not one in {} ms",
+                        subject.name,
+                        took.as_millis(),
+                        server.interval.as_millis()
                     ));
                 }
             }

@@ -66,6 +66,8 @@ verbs! {
         Authenticity = "authenticity" {}
         /// See [`Property::Status`].
         Status = "status" {}
+        /// See [`Property::Access`].
+        Access = "access" {}
         /// See [`Property::Chain`].
         Chain = "chain" {}
         /// See [`Property::NoMixedGroups`].

@@ -253,6 +253,8 @@ words! {
         MomentKept = "moment-kept",
         /// A server signs first rounds no faster than its own period allows.
         PaceKept = "pace-kept",
+        /// A node of a private instance sends rounds and history only to listed ids.
+        ListedOnly = "listed-only",
         /// A leader takes an approval only from the server that signed it.
         ApprovalsDirect = "approvals-direct",
         /// A client takes a refusal of its bundle only from the named aggregator or a listed relay.

@@ -122,6 +122,11 @@ words! {
         ///
         /// Only servers, clients and readers are checked for a missing stall report.
         Status = "status",
+        /// No honest node of a private instance sends rounds or history to an unlisted id.
+        ///
+        /// A member or reader must be on the sender's own list. A server, aggregator or relay must have been named by an
+        /// operator, at any time.
+        Access = "access",
         /// No node loops without waiting.
         ///
         /// This cannot be waived, because such a run would never end.

@@ -107,7 +107,7 @@ impl<'a> Machines<'a> {
     ) -> io::Result<Self> {
         let mut cast = Cast::new(scenario, random.fork("secrets"));
         if binaries.rehearses_release() {
-            cast.omit_round_period();
+            cast.keep_old_descriptors();
         }
         if !binaries.reads_client_settings() {
             cast.omit_client_settings();

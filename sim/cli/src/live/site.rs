@@ -302,8 +302,7 @@ impl Site for Machines<'_> {
         Err(self.uncontrolled("two statements with one number".to_owned()))
     }
 
-    fn allow_clients(&mut self, node: NodeId, clients: BTreeSet<PeerId>) -> Result<(), Stop> {
-        let list = ClientList { counted: clients, pending: self.cast().pending_clients(node) };
+    fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop> {
         let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list.to_string());
         written.map(drop).map_err(|reason| broken("write an allow-list", &reason))
     }

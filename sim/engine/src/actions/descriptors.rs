@@ -1,6 +1,7 @@
 //! Changes the statements, descriptors and allow-lists of a hardened deployment.
 
-use zipnet_node::config::ClientList;
+use std::time::Duration;
+
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role};
 use zipnet_scenarios_format::scenario::Floors;
 
@@ -99,20 +100,19 @@ pub(super) async fn allow_clients<S: Site>(
     let pending = select::optional_nodes(run, pending, Purpose::Configure).await?;
 
     let mut effects = Vec::new();
-    for node in select::nodes(run, nodes, Purpose::Configure).await? {
-        let were_admitted = run.cluster.cast().allow_list(node, Role::Client).unwrap_or_default();
-        let were_pending = run.cluster.cast().pending_clients(node);
+    let nodes = select::nodes(run, nodes, Purpose::Configure).await?;
+    for &node in &nodes {
+        let old = run.cluster.cast().client_list(node).unwrap_or_default();
         let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending);
-        let old = ClientList { counted: &were_admitted - &were_pending, pending: were_pending.clone() };
         run.machines.write_client_list(node, &old, &list);
 
-        effects.push(run.effect_of().allow_list(node, Role::Client, &were_admitted, &list.admitted()));
-        if list.pending != were_pending {
-            effects.push(run.effect_of().allow_list(node, Role::Client, &were_pending, &list.pending));
+        effects.push(run.effect_of().allow_list(node, Role::Client, &old.admitted(), &list.admitted()));
+        if list.pending != old.pending {
+            effects.push(run.effect_of().allow_list(node, Role::Client, &old.pending, &list.pending));
         }
-        run.site().allow_clients(node, list.counted).map_err(|stop| run.failures().site_stopped(stop))?;
+        run.site().allow_clients(node, list).map_err(|stop| run.failures().site_stopped(stop))?;
     }
-    wait_for_reload(run).await?;
+    wait_for_reload(run, &nodes).await?;
     Ok(Effect::any(effects))
 }
 
@@ -125,7 +125,8 @@ pub(super) async fn allow_servers<S: Site>(
     let servers = select::nodes(run, servers, Purpose::Configure).await?;
 
     let mut effects = Vec::new();
-    for node in select::nodes(run, nodes, Purpose::Configure).await? {
+    let nodes = select::nodes(run, nodes, Purpose::Configure).await?;
+    for &node in &nodes {
         let before = run.cluster.cast().allow_list(node, Role::Server).unwrap_or_default();
         let mut admitted = leftovers::preset_newcomers(run.cluster.cast(), &run.machines, node, Role::Server);
         admitted
@@ -136,15 +137,20 @@ pub(super) async fn allow_servers<S: Site>(
         effects.push(run.effect_of().allow_list(node, Role::Server, &before, &list));
         run.site().allow_servers(node, list).map_err(|stop| run.failures().site_stopped(stop))?;
     }
-    wait_for_reload(run).await?;
+    wait_for_reload(run, &nodes).await?;
     Ok(Effect::any(effects))
 }
 
-async fn wait_for_reload<S: Site>(run: &mut Run<'_, S>) -> StepResult {
-    match S::LIST_RELOAD {
-        Some(delay) => run.wait(delay).await,
-        None => Ok(()),
+/// A node on a busy machine can stand still for seconds, so each one must answer between the polls of its file.
+async fn wait_for_reload<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId]) -> StepResult {
+    let Some(delay) = S::LIST_RELOAD else { return Ok(()) };
+    for _ in 0..delay.as_secs() {
+        run.wait(Duration::from_secs(1)).await?;
+        for &node in nodes {
+            run.site().status(node).await;
+        }
     }
+    Ok(())
 }
 
 async fn publish<S: Site>(run: &mut Run<'_, S>, operator: NodeId, servers: &[NodeId]) -> StepResult {

@@ -19,6 +19,9 @@ use crate::config::{Warning, is_hidden, parse_peer};
 
 const WITH_CLIENT_SETTINGS: Format<'static> = Format { version: 3, ..DESCRIPTOR };
 
+const PRIVATE_ARCHIVE: &str = "a private instance cannot name an archive, because a web server serves anybody: \
+                               run zipnet archive with a reader's key instead, or choose --public";
+
 /// Why a text is not a valid descriptor or statement.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
@@ -72,6 +75,8 @@ struct DescriptorFile {
     min_operators: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     attestation: Option<AttestationFile>,
+    #[serde(default, skip_serializing_if = "core::ops::Not::not")]
+    private: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     archives: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -132,6 +137,9 @@ impl Descriptor {
         if !file.archives.iter().all(|archive| is_plain(archive) && is_url(archive)) {
             return Err(Unreadable::Field("an archive must be an http:// or https:// URL"));
         }
+        if file.private && version < DESCRIPTOR.version {
+            return Err(Unreadable::Field("a private instance needs the format `zipnet descriptor 4`"));
+        }
         let mut client_settings = ClientSettings::default();
         for (key, value) in &file.client_settings {
             client_settings.set_key(key, value.as_str().unwrap_or(&value.to_string()))?;
@@ -140,7 +148,7 @@ impl Descriptor {
             return Err(Unreadable::Field("a round period needs the format `zipnet descriptor 4`"));
         }
         let statements = file.statements.into_iter().map(Statement::try_from).collect::<Result<_, _>>()?;
-        Ok(Self {
+        let descriptor = Self {
             operators: Operators::new(
                 Instance::new(&file.instance)?,
                 statements,
@@ -154,9 +162,23 @@ impl Descriptor {
             attestation: file.attestation.map(|AttestationFile { release_key, countersignatures }| {
                 Required { release_key: release_key.0, countersignatures }
             }),
+            is_private: file.private,
             archives: file.archives,
             client_settings,
-        })
+        };
+        descriptor.check_audience().map(|()| descriptor)
+    }
+
+    /// Checks that the archives keep to who may read.
+    ///
+    /// # Errors
+    /// If it is private, and names an archive.
+    pub const fn check_audience(&self) -> Result<(), Unreadable> {
+        if self.is_private && !self.archives.is_empty() {
+            Err(Unreadable::Field(PRIVATE_ARCHIVE))
+        } else {
+            Ok(())
+        }
     }
 
     /// A warning for each field that [`Self::parse`] skips. They are not errors, because stored descriptors may have them.
@@ -181,12 +203,12 @@ impl Descriptor {
     pub fn text(&self) -> String {
         let settings = &self.client_settings;
         pretty(&DescriptorFile {
-            format: label(if settings.is_empty() {
-                format_for(self.params.layout())
-            } else if settings.round_period().is_none() {
-                WITH_CLIENT_SETTINGS
-            } else {
+            format: label(if self.is_private || settings.round_period().is_some() {
                 DESCRIPTOR
+            } else if settings.is_empty() {
+                format_for(self.params.layout())
+            } else {
+                WITH_CLIENT_SETTINGS
             }),
             instance: self.operators.instance().name().to_owned(),
             universe: self.universe.clone(),
@@ -197,6 +219,7 @@ impl Descriptor {
             attestation: self.attestation.map(|Required { release_key, countersignatures }| {
                 AttestationFile { release_key: PeerId(release_key), countersignatures }
             }),
+            private: self.is_private,
             archives: self.archives.clone(),
             client_settings: settings
                 .iter()

@@ -32,6 +32,7 @@ pub(crate) fn descriptor() -> Descriptor {
         min_participants: 5,
         min_servers: Some(2),
         attestation: None,
+        is_private: false,
         archives: vec!["https://example.org/archive".to_owned()],
         client_settings: ClientSettings::default(),
     }

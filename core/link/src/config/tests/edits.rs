@@ -261,6 +261,7 @@ fn words(instance: &Instance, secret: &str) -> BTreeMap<&'static str, String> {
         min_participants: 5,
         min_servers: Some(2),
         attestation: None,
+        is_private: false,
         archives: vec!["https://example.org".to_owned()],
         client_settings: ClientSettings::default(),
     };

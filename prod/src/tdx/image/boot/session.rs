@@ -66,14 +66,14 @@ pub(super) async fn run(
         () = stopping => Err(CliError::from("cut the guest's power after a second signal")),
     };
     if let Some(folder) = state_dir {
-        admin::close(folder);
+        admin::SOCKET.close(folder);
     }
     ended
 }
 
 async fn relay_commands(guest: &Guest, state_dir: Option<&Path>) -> Result<Infallible, CliError> {
     let Some(folder) = state_dir else { return pending().await };
-    let listener = admin::open(folder).path_context("failed to open the admin socket in", folder)?;
+    let listener = admin::SOCKET.open(folder).path_context("failed to open the admin socket in", folder)?;
     loop {
         match listener.accept().await {
             Ok((connection, _)) => drop(tokio::spawn(guest.clone().relay(connection))),

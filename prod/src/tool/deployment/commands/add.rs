@@ -14,6 +14,7 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::folder::inheritance::inherit;
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::new_node::fresh_identity;
+use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::plan::review;
@@ -23,11 +24,11 @@ use crate::{digits, flags};
 pub(crate) fn command() -> Command {
     subcommand(
         "add",
-        "Add a server, client, standby aggregator, relay or archive to deployment.toml, update the nodes' \
+        "Add a server, client, standby aggregator, relay, reader or archive to deployment.toml, update the nodes' \
          files, and print the remaining steps",
     )
-    .arg(kind_argument(&["server", "client", "standby", "relay", "archive"]))
-    .arg(address_argument("Its address as HOST:PORT, or an archive's URL. A client has none"))
+    .arg(kind_argument(&["server", "client", "standby", "relay", "reader", "archive"]))
+    .arg(address_argument("Its address as HOST:PORT, or an archive's URL. A client or reader has none"))
     .after_help("A server's request that is signed with a new key adds its operator.")
     .arg(key_flag())
     .arg(flags::switch("pending").help(
@@ -58,11 +59,11 @@ pub(crate) fn address_argument(help: &'static str) -> Arg {
     Arg::new("address").value_name("ADDRESS").help(help)
 }
 
-/// The address in the argument ADDRESS, which only a client lacks.
+/// The address in the argument ADDRESS, which only clients and readers lack.
 pub(crate) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>, CliError> {
     match (kind, matches.get_one::<String>("address")) {
-        (Kind::Client, None) => Ok(None),
-        (Kind::Client, Some(_)) => bail!("a client has no address: leave it out"),
+        (Kind::Client | Kind::Reader, None) => Ok(None),
+        (Kind::Client | Kind::Reader, Some(_)) => bail!("a {} has no address: leave it out", kind.name()),
         (_, None) => bail!("pass the new {}'s address, as HOST:PORT", kind.name()),
         (_, Some(address)) => Ok(Some(node::address(address)?)),
     }
@@ -81,6 +82,7 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             bail!("only a client can be pending")
         }
         (Kind::Archive, _) => add_archive(deployment, matches),
+        (Kind::Reader, peer) => add_reader(deployment, peer.copied(), matches),
         (kind, Some(peer)) => enlist(deployment, Node::new(kind, *peer, address(kind, matches)?), matches),
         (kind, None) => add(deployment, kind, None, matches),
     }
@@ -145,6 +147,31 @@ fn add_operator(
         server.name = name;
     }
     Ok(leaving.map_or(Ok(()), |key| next.remove_operator(key))?)
+}
+
+/// Lists a key that may only read. Without an id, it makes the key.
+fn add_reader(
+    deployment: &mut Deployment,
+    peer: Option<PeerId>,
+    matches: &ArgMatches,
+) -> Result<(), CliError> {
+    if !deployment.next.descriptor.is_private {
+        bail!("anybody can read this instance, so it lists no readers: see zipnet deployment set --private");
+    } else if matches.contains_id("request") {
+        bail!("a reader needs no request: pass its peer id as --id, or leave that out to make a key");
+    }
+    let name = next_name(deployment, Kind::Reader)?;
+    let peer = peer.unwrap_or_else(|| {
+        let (peer, secret) = fresh_identity();
+        let file = format!("{name}.secret");
+        deployment.files.write(&file, secret, Mode::Secret);
+        deployment
+            .report
+            .note(&file, "give it only to the reader, who passes it as --secret-file, and delete it here");
+        peer
+    });
+    let address = address(Kind::Reader, matches)?;
+    enlist(deployment, Node { name, ..Node::new(Kind::Reader, peer, address) }, matches)
 }
 
 fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {

@@ -108,6 +108,12 @@ pub(crate) async fn run(
         folder.next.settings.enable(BOOTSTRAP);
     }
     if deployment.is_first && !matches.contains_id("fingerprint") {
+        if deployment.is_member() && matches.contains_id("file") {
+            bail!(
+                "anyone can write a description, and its author could identify your messages. Ask an operator whom \
+                 you trust for the fingerprint, over another channel, and pass it as --fingerprint"
+            );
+        }
         let note =
             "anyone can write a description: compare the fingerprint with that of an operator whom you trust";
         deployment.report.note(file::NAME, note);

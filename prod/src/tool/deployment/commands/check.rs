@@ -94,6 +94,12 @@ pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
         }
     }
     deployment.describe(&steps, &[]);
+    if !deployment.next.has_chosen_audience() && !deployment.is_member() {
+        deployment.report.step(
+            "Anybody can read this instance. Agree with the other operators on who may, and run one of these:",
+            &["zipnet deployment set . --private", "zipnet deployment set . --public"],
+        );
+    }
     offers::compare(&mut deployment).await;
 
     let report = &deployment.report;

@@ -51,10 +51,13 @@ pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
         key_lifetime.argument().default_value(key_lifetime.recommended()),
         period.argument().default_value(period.recommended()),
     ];
+    let public = flags::switch("public").help(
+        "Let anybody read, and allow archives on web servers [default: only listed members and readers]",
+    );
     floors
         .into_iter()
         .chain(timing)
-        .chain([client_settings::switch()])
+        .chain([public, client_settings::switch()])
         .chain(parameters::deployment_arguments())
         .chain(budget_arguments())
 }
@@ -129,6 +132,7 @@ pub(crate) fn describe(
     let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
 
     let mut descriptor = descriptor::with_defaults(statements, params, number("min-operators"), floor)?;
+    descriptor.is_private = !matches.get_flag("public");
     client_settings::toggle(&mut descriptor, matches, true);
     let mut description = Description { settings, ..Description::new(descriptor) };
     for node in nodes {
@@ -137,6 +141,8 @@ pub(crate) fn describe(
             _ => description.include(node)?,
         }
     }
+    description.descriptor.check_audience()?;
+    description.confirm_audience();
     description.follow_statements()?;
     meter(&mut description, matches, environment)?;
     description.publish_period()?;
@@ -246,6 +252,7 @@ pub(crate) fn particulars(description: &Description, is_member: bool) -> String 
         rows.extend(node_rows(if place == 0 { "aggregator" } else { "standby" }, node));
     }
     rows.extend(description.of_kind(Kind::Relay).flat_map(|node| node_rows("relay", node)));
+    rows.extend(description.of_kind(Kind::Reader).flat_map(|node| node_rows("reader", node)));
     if !is_member {
         let label = |member| if description.pending.contains(member) { "pending" } else { "member" };
         rows.extend(description.members.iter().map(|member| show::row(label(member), member)));
@@ -266,9 +273,10 @@ pub(crate) fn promise(description: &Description) -> String {
     }
     let needs = format!(
         "{}. With fewer, rounds stop, so use machines that stay on, or agree on an hour. A new \
-         aggregator keeps {} days of history, which anybody can fetch. See {HISTORY_DAYS}.",
+         aggregator keeps {} days of history, which {} can fetch. See {HISTORY_DAYS}.",
         requirements(description),
-        Policy::of(HISTORY_DAYS).recommended.fixed().unwrap_or_default()
+        Policy::of(HISTORY_DAYS).recommended.fixed().unwrap_or_default(),
+        if description.descriptor.is_private { "every listed member and reader" } else { "anybody" }
     );
     [text, needs].map(|paragraph| fill(&paragraph, "", "")).join("\n\n")
 }

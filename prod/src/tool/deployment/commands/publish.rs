@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
+use zipnet_facts::variable::SECRET_FILE;
 
 use super::arguments::{key_flag, root, subcommand};
 use super::running;
@@ -15,13 +16,14 @@ use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
 use crate::tool::descriptor;
-use crate::tool::descriptor::publish::{Publication, publish};
+use crate::tool::descriptor::publish::{Publication, publish, secret_flag};
 use crate::tool::descriptor::sign::Key;
 
 pub(crate) fn command() -> Command {
     subcommand("publish", "Publish your planned statement, and remove a server that it replaces")
         .after_help("It waits until a new server takes part in rounds. With your key, it then signs your history, which members who are away need to confirm the rounds before that server. After a move, it needs the key to sign the new address.")
         .arg(key_flag())
+        .arg(secret_flag().help("Secret of one of your nodes, to read the rounds of a private instance [default: one in FOLDER]"))
         .arg(flags::duration_option("within").default_value("2m").help("Timeout, such as 60s or 5m"))
 }
 
@@ -57,6 +59,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     }
     // A signature is stored before it leaves this machine, and the folder is not locked during the wait.
     deployment.save()?;
+    let secret_file = matches.get_one("secret-file").cloned().or_else(|| listed_secret(&deployment));
     drop(deployment);
     let descriptor =
         PathBuf::from_iter(Path::new(".").join(root(matches)).join(descriptor::FILE).components());
@@ -65,6 +68,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
             statement,
             descriptor: &descriptor,
             bootstrap: None,
+            secret_file: secret_file.clone(),
             refreshes: true,
             is_forced: matches.get_flag("force"),
             within: *matches.get_one("within").expect("it has a default"),
@@ -83,6 +87,15 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
         }
     }
     Ok(deployment)
+}
+
+/// The secret of a node in this folder. Every node lists a published server already, so that is preferred.
+fn listed_secret(deployment: &Deployment) -> Option<PathBuf> {
+    let secrets = deployment.folders.iter().filter(|folder| folder.is_active()).filter_map(|folder| {
+        let path = folder.file(SECRET_FILE).filter(|path| deployment.files.exists(path))?;
+        Some((deployment.next.is_published(folder.peer?), deployment.files.root().join(path)))
+    });
+    secrets.max().map(|(_, path)| path)
 }
 
 /// Adds the steps of an earlier removal, which have waited for its statement.

@@ -12,7 +12,7 @@ use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::rules::node::{self, Kind};
 
 pub(crate) fn command() -> Command {
-    subcommand("remove", "Remove a server, client, aggregator, relay or archive from deployment.toml, update the nodes' \
+    subcommand("remove", "Remove a server, client, aggregator, relay, reader or archive from deployment.toml, update the nodes' \
          files, and print the remaining steps; stops no node")
         .after_help("Several members can be removed at once. An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted. \
             Naming another operator's server without --key, or that operator's public key, drops the operator.")
@@ -91,7 +91,7 @@ fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) 
             .keys(matches.get_one("key"), |it| it.declares.addresses.contains_key(&peer))?
             .into_iter()
             .next(),
-        Kind::Relay | Kind::Client | Kind::Archive => None,
+        Kind::Relay | Kind::Client | Kind::Archive | Kind::Reader => None,
     };
     let name = Some(deployment.name(peer)).filter(|it| node::is_plain(it)).unwrap_or_else(|| peer.short());
     deployment.report.equivalent = Some(format!("remove FOLDER {}", peer.short()));

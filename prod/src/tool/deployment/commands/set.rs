@@ -11,18 +11,18 @@ use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, Rounds, requirements};
 use crate::tool::descriptor::client_settings;
-use crate::tool::descriptor::create::{floor_arguments, set_floors};
+use crate::tool::descriptor::create::{audience_arguments, floor_arguments, set_audience, set_floors};
 use crate::tool::parameters;
 
 pub(crate) fn command() -> Command {
-    subcommand("set", "Change the round parameters, round period, floors, send delay or key lifetime in \
+    subcommand("set", "Change the round parameters, round period, floors, readers, send delay or key lifetime in \
          deployment.toml, update the nodes' files, and print the remaining steps")
         .after_help(
             "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
              edited with zipnet descriptor create --refresh.",
         )
         .args(parameters::edit_arguments())
-        .args(floor_arguments()).arg(client_settings::switch())
+        .args(floor_arguments()).args(audience_arguments()).arg(client_settings::switch())
         .args(SHARED.iter().map(Shared::argument))
 }
 
@@ -33,8 +33,9 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
     descriptor.params = parameters::edit(matches, &descriptor.params)?;
     set_floors(&mut descriptor, matches)?;
+    let names_audience = set_audience(&mut descriptor, matches);
     client_settings::toggle(&mut descriptor, matches, false);
-    overrides.weaker_floors = given.is_empty() && descriptor == next.descriptor;
+    overrides.weaker_floors = given.is_empty() && !names_audience && descriptor == next.descriptor;
     overrides.variables.extend(
         given.keys().copied().chain(matches.contains_id("min-participants").then_some(MIN_PARTICIPANTS)),
     );
@@ -43,6 +44,9 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     let names_period = given.contains_key(ROUND_PERIOD);
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;
+    if names_audience {
+        next.confirm_audience();
+    }
     if names_period {
         next.publish_period()?;
     }

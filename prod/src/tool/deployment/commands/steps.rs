@@ -331,7 +331,7 @@ impl Deployment {
                 "Then restart one server at a time, each after `zipnet wait rounds` has succeeded on the one before."
             }
             (_, Kind::Aggregator) => "Then restart the standbys, and the aggregator last.",
-            (_, Kind::Relay | Kind::Client | Kind::Archive) => "Each needs a restart.",
+            (_, Kind::Relay | Kind::Client | Kind::Archive | Kind::Reader) => "Each needs a restart.",
         };
         // The highest floor applies, so rounds that it has stalled cannot resume before the last restart.
         let lowers_floor =

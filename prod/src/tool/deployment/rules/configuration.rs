@@ -10,7 +10,7 @@ use zipnet_facts::variable::{
     DESCRIPTOR, GroupSize, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
 };
 use zipnet_node::config::{
-    Build, ClientList, Config, PENDING_PREFIX, PeerAddress, content_key, is_path, list_lines,
+    Build, ClientList, Config, PENDING_PREFIX, PeerAddress, READER_PREFIX, content_key, is_path, list_lines,
     parse_client_list, parse_peer_addresses, parse_peer_line,
 };
 use zipnet_node::descriptor::Descriptor;
@@ -27,12 +27,14 @@ pub(crate) struct Configuration {
     pub(crate) descriptor: Option<Rc<Descriptor>>,
 }
 
-#[derive(Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct ListFile {
     pub(crate) text: String,
     peers: BTreeSet<PeerId>,
     /// Those of `peers` that do not count for the floor.
     pending: BTreeSet<PeerId>,
+    /// The ids that may only read.
+    readers: BTreeSet<PeerId>,
 }
 
 /// A setting in which one kind of node names another.
@@ -95,10 +97,11 @@ impl Parser {
                     Some(cached(&mut self.descriptors, text, Descriptor::parse).map_err(Error::at(failed))?);
             } else {
                 let parse = |text: &str| {
-                    parse_client_list(text).map(|ClientList { counted, pending }| ListFile {
+                    parse_client_list(text).map(|ClientList { counted, pending, readers }| ListFile {
                         text: text.to_owned(),
                         peers: &counted | &pending,
                         pending,
+                        readers,
                     })
                 };
                 parsed
@@ -181,15 +184,36 @@ impl Configuration {
         }
         let (old, peers) = (self.files.remove(variable).unwrap_or_default(), ids(entries));
         let is_dropped = |line: &&str| listed(line).is_some_and(|(peer, _)| !peers.contains(&peer));
-        let (mut text, end) = (old.text.clone(), line_end(&old.text));
+        let mut text = old.text.clone();
         if !old.peers.is_subset(&peers) {
             text = list_lines(&old.text).filter(|line| !is_dropped(line)).collect();
         }
         for peer in peers.difference(&old.peers) {
-            let gap = if text.is_empty() || text.ends_with(['\r', '\n']) { "" } else { end };
-            text += &format!("{gap}{peer}{end}");
+            append_line(&mut text, &peer.to_string());
         }
-        self.files.insert(variable, Rc::new(ListFile { text, pending: &old.pending & &peers, peers }));
+        let pending = &old.pending & &peers;
+        self.files.insert(variable, Rc::new(ListFile { text, peers, pending, readers: old.readers.clone() }));
+    }
+
+    /// The ids in the client list that may only read.
+    pub(crate) fn readers(&self) -> BTreeSet<PeerId> {
+        self.files.get(ALLOWED_CLIENTS).map(|list| list.readers.clone()).unwrap_or_default()
+    }
+
+    /// Replaces them. The file keeps its other lines.
+    pub(crate) fn set_readers(&mut self, readers: BTreeSet<PeerId>) {
+        let Some(list) = self.files.get_mut(ALLOWED_CLIENTS).filter(|list| list.readers != readers) else {
+            return;
+        };
+        let is_dropped = |line: &&str| {
+            let rest = line.trim_start_matches(pasted::is_blank).strip_prefix(READER_PREFIX);
+            rest.and_then(|rest| parse_peer_line(rest).ok()?).is_some_and(|peer| !readers.contains(&peer))
+        };
+        let mut text = String::from_iter(list_lines(&list.text).filter(|line| !is_dropped(line)));
+        for reader in readers.difference(&list.readers) {
+            append_line(&mut text, &format!("{READER_PREFIX} {reader}"));
+        }
+        *list = Rc::new(ListFile { text, readers, ..ListFile::clone(list) });
     }
 
     /// The listed clients that may take part, but do not count for the floor.
@@ -218,8 +242,15 @@ impl Configuration {
             None => line.to_owned(),
         };
         let text = list_lines(&list.text).map(mark).collect();
-        *list = Rc::new(ListFile { text, peers: list.peers.clone(), pending: pending & &list.peers });
+        *list = Rc::new(ListFile { text, pending: pending & &list.peers, ..ListFile::clone(list) });
     }
+}
+
+/// Adds a line, with the line end that the text has.
+fn append_line(text: &mut String, line: &str) {
+    let end = line_end(text);
+    let gap = if text.is_empty() || text.ends_with(['\r', '\n']) { "" } else { end };
+    *text += &format!("{gap}{line}{end}");
 }
 
 /// The peer on a line of a list, and the line without the mark of a pending member.

@@ -91,6 +91,12 @@ pub(crate) fn common(description: &Description, kind: Kind) -> Configuration {
     if kind == Kind::Server {
         common.set_pending(&description.pending);
     }
+    let mut readers = ids(&description.entries(Kind::Reader));
+    if kind == Kind::Aggregator && description.descriptor.is_private {
+        // They fill their histories from each other.
+        readers.extend(ids(&description.entries(Kind::Aggregator)));
+    }
+    common.set_readers(readers);
     common
 }
 
@@ -181,6 +187,9 @@ impl<'a> Derivation<'a> {
             let edited = &(&node.pending() - &self.before.pending) - &self.overrides.peers;
             node.set_pending(&(&(&self.after.pending - &counted) | &edited));
         }
+        let mut edited = &node.readers() - &former.readers();
+        edited.retain(|reader| !overwrites && !self.after.is_removed(*reader));
+        node.set_readers(&wanted.readers() | &edited);
         self.update_descriptor(node, wanted);
         self.update_bootstrap(peer, node);
         self.record_send_delay(kind, node);
@@ -327,6 +336,11 @@ impl<'a> Derivation<'a> {
                     .then(|| format!("{ALLOWED_CLIENTS} has {} as {state}", short_ids(&peers))),
             );
         }
+        let further = &node.readers() - &wanted.readers();
+        found.extend(
+            (!further.is_empty())
+                .then(|| format!("{ALLOWED_CLIENTS} also lets {} read", short_ids(&further))),
+        );
         match &node.descriptor {
             None => found.push("has no descriptor in its folder: keep its descriptor current".to_owned()),
             Some(own) if **own != self.after.descriptor => {

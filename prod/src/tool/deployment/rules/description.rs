@@ -16,7 +16,7 @@ use zipnet_facts::variable::{GroupSize, MAX_ABSENT, ROUND_PERIOD};
 use zipnet_node::config::PeerAddress;
 use zipnet_node::descriptor::Descriptor;
 
-pub(crate) use self::edit::PENDING;
+pub(crate) use self::edit::{PENDING, PRIVATE};
 use super::error::Error;
 use super::node::{self, Kind, Node};
 use super::settings::SHARED;
@@ -233,10 +233,13 @@ impl Description {
 
     /// Completes an edit or a merge of `applied`.
     pub(crate) fn settle(&mut self, applied: &Self) -> Result<(), Error> {
-        if self.settings.get(ROUND_PERIOD) != applied.settings.get(ROUND_PERIOD) {
+        // The file then has the newest format, in which the descriptor has the period.
+        let is_newest = self.descriptor.is_private || self.of_kind(Kind::Reader).next().is_some();
+        if is_newest || self.settings.get(ROUND_PERIOD) != applied.settings.get(ROUND_PERIOD) {
             self.publish_period()?;
         }
         self.follow_statements()?;
+        self.descriptor.check_audience()?;
         self.count_changes(applied);
         Ok(())
     }

@@ -19,11 +19,13 @@ pub(crate) enum Kind {
     Relay,
     Client,
     Archive,
+    /// A key that may read a private instance. It has no folder.
+    Reader,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::Server, Self::Aggregator, Self::Relay, Self::Client, Self::Archive];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::Server, Self::Aggregator, Self::Relay, Self::Client, Self::Archive, Self::Reader];
 
     /// The kind with which a name such as `server-1` begins.
     pub(crate) fn named(name: &str) -> Option<Self> {
@@ -39,6 +41,7 @@ impl Kind {
             Self::Relay => "relay",
             Self::Client => "client",
             Self::Archive => "archive",
+            Self::Reader => "reader",
         }
     }
 
@@ -47,7 +50,7 @@ impl Kind {
         match self {
             Self::Server => Role::Server,
             Self::Aggregator | Self::Relay => Role::Aggregator,
-            Self::Client | Self::Archive => Role::Client,
+            Self::Client | Self::Archive | Self::Reader => Role::Client,
         }
     }
 
@@ -65,7 +68,7 @@ impl Kind {
     }
 }
 
-/// A server, an aggregator or a relay.
+/// A server, an aggregator, a relay or a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     /// Only a label, which its folder need not have.

@@ -30,6 +30,14 @@ const STALLED: Duration = Duration::from_secs(9);
 /// The newest confirmed record of each log that the nodes serve.
 type Records = watch::Receiver<BTreeMap<LogId, Arc<Record>>>;
 
+/// Whether a statement names a server or ends a log that the descriptor does not.
+pub(super) fn needs_records(descriptor: &Descriptor, statement: &Statement) -> bool {
+    let operators = &descriptor.operators;
+    let pinned = operators.pins(&BTreeSet::new()).servers;
+    statement.declares.servers.iter().any(|server| !pinned.contains(server))
+        || statement.declares.ended_logs.keys().any(|log| operators.end_of(log).is_none())
+}
+
 pub(super) struct Guard<'a> {
     descriptor: &'a Descriptor,
     statement: &'a Statement,

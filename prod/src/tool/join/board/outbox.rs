@@ -114,9 +114,16 @@ impl Outbox {
         self.has_lost_text = false;
         self.count += 1;
 
-        let (id, state, exposure) = (self.count, wording::WAITING.to_owned(), Exposure::MayBeRead);
-        self.listed.push_back(Own { id, text, outcome: None, state, notice, exposure, finished: None });
-        id
+        self.listed.push_back(Own {
+            id: self.count,
+            text,
+            outcome: None,
+            state: wording::WAITING.to_owned(),
+            notice,
+            exposure: Exposure::MayBeRead,
+            finished: None,
+        });
+        self.count
     }
 
     /// `place` is the message's round and the number of its participants.

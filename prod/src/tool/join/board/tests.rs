@@ -235,8 +235,15 @@ proptest! {
 
 pub(in crate::tool::join) fn board() -> Board {
     let (instance, fingerprint, sequences, request) = Default::default();
-    let membership =
-        Membership { instance, fingerprint, sequences, request, floor: 3, message_bytes_max: 240 };
+    let membership = Membership {
+        audience: "",
+        instance,
+        fingerprint,
+        sequences,
+        request,
+        floor: 3,
+        message_bytes_max: 240,
+    };
     Board::new(0, membership)
 }
 

@@ -71,11 +71,9 @@ impl Phase {
                 reason.name()
             ),
             Standing::NotAdmitted => {
-                "You can read already. Send the operators your request, and you take part once they admit you."
+                "Send the operators your request, and you take part once they admit you."
             }
-            Standing::Excluded => {
-                "An operator has removed or refused you. You can still read. Ask the operators why."
-            }
+            Standing::Excluded => "An operator has removed or refused you. Ask the operators why.",
             Standing::Registering => {
                 "No confirmed round includes you yet. The operators may not have admitted you, or a server or its \
                  signature may be missing."
@@ -99,6 +97,14 @@ impl Phase {
         };
         let remedy = descriptor_advice(standing);
         format!("{cause}{remedy} Until you take part, your messages may come back unsent.")
+    }
+}
+
+pub(super) const fn audience(is_private: bool) -> &'static str {
+    if is_private {
+        "Members, operators and listed readers can read every message, and can pass it on."
+    } else {
+        "Anybody can read and keep every message, even people outside the group."
     }
 }
 

@@ -5,7 +5,7 @@
  *   after?: number, follows_absence?: boolean }} Entry
  * @typedef {{ id: number, text: string, outcome: string | null, state: string, notice: string }} Own
  * @typedef {{ instance: string, fingerprint: string, sequences: string, request: string,
- *   message_bytes_max: number }} Membership
+ *   message_bytes_max: number, audience: string }} Membership
  * @typedef {{
  *   membership: Membership, phase: string, title: string, advice: string, alerts: string[], knowledge: string,
  *   floor: string, kept: string, progress: string, shows_request: boolean, causes: string[], warnings: string[],
@@ -198,14 +198,14 @@ function showRefusal(text, earlier = "") {
 
 /** @type {(state: State) => void} */
 function show(state) {
-  const { instance, fingerprint, sequences, request } = state.membership;
+  const { instance, fingerprint, sequences, request, audience } = state.membership;
   own = state.own;
   clearTimeout(forgetting);
   forgetting = setTimeout(forgetOwn, OWN_MS);
   bytesMax = state.membership.message_bytes_max;
   const { knowledge, floor, kept, storage, progress } = state;
   const notice = state.alerts[0] ?? state.advice;
-  const texts = { instance, sequences, request, knowledge, floor, kept, storage, progress, notice };
+  const texts = { instance, sequences, request, audience, knowledge, floor, kept, storage, progress, notice };
   for (const [id, text] of Object.entries(texts)) setText(byId(id), text);
   setText(byId("route"), state.route);
   showPhase(state.phase, state.title);

@@ -31,6 +31,10 @@ use crate::site::Refusal;
 
 /// The participant floor, unless the scenario sets one on its servers.
 const FLOOR: u32 = 2;
+/// The number of the fresh secret that is the readers' key. No node gets so many.
+const READER_KEY: u32 = u32::MAX;
+/// How many later identities of each aggregator the others list.
+const SPARE_AGGREGATORS: u32 = 3;
 
 /// What the operators of a hardened scenario have prepared.
 #[derive(Debug, Default)]
@@ -61,8 +65,8 @@ pub(super) struct Hardening {
     requires_all_operators: bool,
     /// Whether descriptors carry the settings that clients share.
     has_client_settings: bool,
-    /// Whether they leave the round period to the servers nonetheless.
-    omits_round_period: bool,
+    /// Whether they are public and leave the round period to the servers, as in release 0.1.4.
+    is_of_old_release: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
     lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The same for the server allow-lists.
@@ -98,7 +102,7 @@ impl Cast {
             is_recommended: scenario.recommended.is_some(),
             requires_all_operators: scenario.is_as_created(),
             has_client_settings: scenario.recommended.is_some(),
-            omits_round_period: false,
+            is_of_old_release: false,
             floors: scenario.deployed_floors(),
             exact_lists: scenario.exact_lists,
             ..Hardening::default()
@@ -166,10 +170,10 @@ impl Cast {
         self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
     }
 
-    /// Writes descriptors without the round period, as those of a group that comes from release 0.1.4.
-    pub fn omit_round_period(&mut self) {
+    /// Writes descriptors as a group has them that comes from release 0.1.4: public, and without the round period.
+    pub fn keep_old_descriptors(&mut self) {
         if let Some(hardening) = &mut self.hardening {
-            hardening.omits_round_period = true;
+            hardening.is_of_old_release = true;
         }
     }
 
@@ -227,11 +231,46 @@ impl Cast {
             }
         }
         let mut files = vec![(DESCRIPTOR, descriptor.text())];
-        if let Some(admitted) = self.allow_list(node, Role::Client) {
-            let pending = self.pending_clients(node);
-            files.push((ALLOWED_CLIENTS, ClientList { counted: &admitted - &pending, pending }.to_string()));
-        }
+        files.extend(self.client_list(node).map(|list| (ALLOWED_CLIENTS, list.to_string())));
         files
+    }
+
+    /// The content of a node's client allow-list, if it has one.
+    #[must_use]
+    pub fn client_list(&self, node: NodeId) -> Option<ClientList> {
+        let pending = self.pending_clients(node);
+        let counted = &self.allow_list(node, Role::Client)? - &pending;
+        Some(ClientList { counted, pending, readers: self.listed_readers(node) })
+    }
+
+    /// Whether a deployment serves only listed ids. One with an archive cannot, and neither can release 0.1.4.
+    fn is_private(&self, home: usize) -> bool {
+        let is_current =
+            |hardening: &Hardening| hardening.has_client_settings && !hardening.is_of_old_release;
+        self.hardening.as_ref().is_some_and(is_current) && self.archive_urls(home).is_empty()
+    }
+
+    /// The listed key that all readers of a deployment share, if it is private.
+    #[must_use]
+    pub fn reader_secret(&self, home: usize) -> Option<String> {
+        let first = self.of_role(home, Role::Server).next()?;
+        self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))
+    }
+
+    /// The readers' key. An aggregator also lists the other ones, with the identities that they may get next.
+    fn listed_readers(&self, node: NodeId) -> BTreeSet<PeerId> {
+        let home = self.get(node).home;
+        let Some(secret) = self.reader_secret(home) else { return BTreeSet::new() };
+        let mut readers = BTreeSet::from([peer_of(&secret)]);
+        if self.get(node).role == Role::Aggregator && !self.is_relay(node) {
+            for other in self.of_role(home, Role::Aggregator).filter(|it| *it != node && !self.is_relay(*it))
+            {
+                let next = (1..=SPARE_AGGREGATORS)
+                    .map(|more| self.fresh_secret(other, self.get(other).fresh + more));
+                readers.extend(next.map(|secret| peer_of(&secret)).chain([self.peer(other)]));
+            }
+        }
+        readers
     }
 
     /// A descriptor of a deployment. A build with other round parameters comes with a descriptor that has them.
@@ -262,6 +301,7 @@ impl Cast {
             min_participants,
             min_servers: Some(min_servers).filter(|floor| *floor > 0),
             attestation: None,
+            is_private: self.is_private(home),
             archives: self.archive_urls(home),
             client_settings: self.client_settings(home),
         }
@@ -288,7 +328,7 @@ impl Cast {
             // The nodes themselves refuse an invalid value.
             drop(settings.set(variable.name, own.or(variable.default()).unwrap_or_default()));
         }
-        if self.hardening.as_ref().is_some_and(|hardening| hardening.omits_round_period) {
+        if self.hardening.as_ref().is_some_and(|hardening| hardening.is_of_old_release) {
             settings.omit_round_period();
         }
         settings
@@ -511,7 +551,7 @@ impl Cast {
     ) -> ClientList {
         let [clients, pending] = [clients, pending]
             .map(|nodes| BTreeSet::from_iter(nodes.iter().map(|client| self.peer(*client))));
-        let list = ClientList { counted: &clients - &pending, pending };
+        let list = ClientList { counted: &clients - &pending, pending, readers: self.listed_readers(node) };
         let hardening = self.hardening.as_mut().expect("only then is there a list");
         hardening.lists.insert(node, list.admitted());
         hardening.pending.insert(node, list.pending.clone());

@@ -14,7 +14,22 @@ use crate::tool::descriptor::adoption::adopt;
 /// The key in [`Description::revisions`] that shows that the operators admit members as pending.
 pub(crate) const PENDING: &str = "pending";
 
+/// The key in [`Description::revisions`] that shows that the operators have chosen who may read.
+pub(crate) const PRIVATE: &str = "private";
+
 impl Description {
+    /// False only for a deployment from before private ones existed. It stays public until its operators choose.
+    pub(crate) fn has_chosen_audience(&self) -> bool {
+        self.descriptor.is_private || self.revisions.contains_key(PRIVATE)
+    }
+
+    /// Records that the descriptor's audience is the operators' choice.
+    pub(crate) fn confirm_audience(&mut self) {
+        if !self.has_chosen_audience() {
+            self.raise_revisions([(PRIVATE.to_owned(), 1)]);
+        }
+    }
+
     /// Adds a member that does not count yet. A present member stays as it is.
     pub(crate) fn admit_pending(&mut self, member: PeerId) -> Result<(), Error> {
         if !self.members.contains(&member) {

@@ -33,13 +33,14 @@ const HEADING: &str = "# This file describes a zipnet deployment, and has no sec
 #[serde(deny_unknown_fields)]
 #[schemars(title = "deployment.toml")]
 struct File {
-    /// The version of this format. In 3, the descriptor also has `round_period`. Otherwise it is 2 with `pending` or
-    /// `client_settings`, and else 1.
+    /// The version of this format. It is 3 if the descriptor has `round_period` or `private`, or if there is a reader.
+    /// Otherwise it is 2 with `pending` or `client_settings`, and else 1.
     schema: u32,
     /// Pairs of a setting or a node's address and how often it has changed. When two copies of this file are merged,
     /// the value with the higher count is kept.
     revisions: Vec<(String, u32)>,
-    /// The servers, the aggregator, its standbys in order of preference, and the relays.
+    /// The servers, the aggregator, its standbys in order of preference, the relays, and the readers of a private
+    /// instance.
     nodes: Vec<NodeEntry>,
     /// The peer ids of the clients that may take part.
     members: Vec<Id>,
@@ -84,7 +85,7 @@ enum Setting {
 #[serde(deny_unknown_fields)]
 struct NodeEntry {
     /// A name such as `server-1`. The part before the first hyphen gives the kind of node: `server`, `aggregator`,
-    /// `standby` (which means the same as `aggregator`) or `relay`.
+    /// `standby` (which means the same as `aggregator`), `relay` or `reader`.
     name: String,
     /// Its UDP address, as HOST:PORT.
     address: Option<String>,
@@ -182,11 +183,13 @@ impl Description {
         };
         // Release 0.1.2 reads only format 1.
         let is_plain = self.pending.is_empty() && self.descriptor.client_settings.is_empty();
-        let has_period = self.descriptor.client_settings.round_period().is_some();
+        let is_newest = self.descriptor.client_settings.round_period().is_some()
+            || self.descriptor.is_private
+            || self.of_kind(Kind::Reader).next().is_some();
         let mut parts = vec![
             format!(
                 "{HEADING}schema = {}",
-                if has_period { DEPLOYMENT.version } else { 2 - u32::from(is_plain) }
+                if is_newest { DEPLOYMENT.version } else { 2 - u32::from(is_plain) }
             ),
             array("nodes", self.nodes.iter().map(node)),
             array("members", self.members.iter().map(|peer| format!("\"{peer}\""))),
@@ -303,7 +306,8 @@ fn descriptor(
 impl NodeEntry {
     fn node(self) -> Result<Node, Error> {
         let Self { name, address, id, operator, replaces } = self;
-        let Some(kind) = Kind::named(&name).filter(|kind| *kind <= Kind::Relay && node::is_plain(&name))
+        let Some(kind) = Kind::named(&name)
+            .filter(|kind| ![Kind::Client, Kind::Archive].contains(kind) && node::is_plain(&name))
         else {
             return Err(Error::NodeName(id.0));
         };

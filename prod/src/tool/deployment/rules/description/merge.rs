@@ -7,7 +7,7 @@ use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::PeerId;
 
 use super::Description;
-use super::edit::PENDING;
+use super::edit::{PENDING, PRIVATE};
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
@@ -35,7 +35,7 @@ impl Description {
     }
 
     /// The keys of the descriptor's fields, each with whether the other copy has another value.
-    fn compare_descriptors(&self, other: &Self) -> [(&'static str, bool); 9] {
+    fn compare_descriptors(&self, other: &Self) -> [(&'static str, bool); 10] {
         let (own, theirs) = (&self.descriptor, &other.descriptor);
         let has_period = [own, theirs].map(|it| it.client_settings.round_period().is_some());
         let is_alike = has_period[0] == has_period[1]
@@ -49,6 +49,7 @@ impl Description {
             ("min_servers", own.min_servers != theirs.min_servers),
             ("operators", own.operators.sequences().keys().ne(theirs.operators.sequences().keys())),
             ("parameters", own.params != theirs.params),
+            (PRIVATE, own.is_private != theirs.is_private),
             ("universe", own.universe != theirs.universe),
         ]
     }
@@ -144,6 +145,7 @@ impl Description {
             min_servers: of("min_servers").min_servers,
             attestation: of("attestation").attestation,
             client_settings: of("client_settings").client_settings.clone(),
+            is_private: of(PRIVATE).is_private,
             archives: of("archives").archives.clone(),
         })
     }

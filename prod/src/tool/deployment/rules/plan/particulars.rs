@@ -3,7 +3,7 @@
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_reports::words::counted_len;
 
-use crate::tool::deployment::rules::description::{Description, PENDING};
+use crate::tool::deployment::rules::description::{Description, PENDING, PRIVATE};
 use crate::tool::deployment::rules::node::Kind;
 
 /// One line for each such change.
@@ -40,7 +40,7 @@ fn settings(before: &Description, after: &Description) -> Vec<String> {
     let changed = after.other_settings(before);
     for (key, count) in &after.revisions {
         let rise = count.saturating_sub(before.revisions.get(key).copied().unwrap_or(0));
-        if rise > u32::from(changed.contains(key) || key == PENDING) {
+        if rise > u32::from(changed.contains(key) || [PENDING, PRIVATE].contains(&key.as_str())) {
             let changes = counted_len(rise as usize, "change");
             lines.push(format!(
                 "claims {changes} of {key} that you have not seen, which override as many by anybody else"
@@ -62,6 +62,10 @@ fn nodes(before: &Description, after: &Description) -> Vec<String> {
     }
 
     for node in after.nodes.iter().filter(|node| before.node(node.peer).is_none()) {
+        if node.kind == Kind::Reader {
+            lines.push(format!("lets {} read every message: {}", node.name, node.peer));
+            continue;
+        }
         let address = node.address.as_deref().unwrap_or("no address");
         let replaced =
             node.replaces.map(|old| format!(", to replace {}", before.name(old))).unwrap_or_default();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{Policy, Reload};
+use zipnet_node::config::READER_PREFIX;
 use zipnet_node::descriptor::Descriptor;
 
 use super::operators;
@@ -77,6 +78,16 @@ impl Difference {
                     dropped: &old - &new,
                 });
             }
+        }
+        let [old, new] = [before, after].map(Configuration::readers);
+        if old != new {
+            this.needs(Effect::Reload);
+            this.lists.push(Listed {
+                variable: READER_PREFIX,
+                kind: Kind::Reader,
+                admitted: &new - &old,
+                dropped: &old - &new,
+            });
         }
         if before.pending() != after.pending() {
             this.needs(Effect::Reload);

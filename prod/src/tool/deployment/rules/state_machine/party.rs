@@ -155,6 +155,7 @@ pub(super) fn founded(is_recent: bool) -> Description {
         min_participants: 3,
         min_servers: Some(3),
         attestation: None,
+        is_private: false,
         archives: Vec::new(),
         client_settings: if is_recent { ClientSettings::recommended() } else { ClientSettings::default() },
     });

@@ -166,7 +166,7 @@ impl Party {
     }
 
     fn listed(&self) -> BTreeSet<PeerId> {
-        let ClientList { counted, pending } = self.clients();
+        let ClientList { counted, pending, .. } = self.clients();
         &counted | &pending
     }
 }
