@@ -49,9 +49,9 @@ fn what_checked_nothing_is_named() {
         &out,
         &["inconclusive: fair: `always.blame`", "inconclusive: flags: `--strike`", "no `always` turns"],
     );
-    has_all(&out, &["turned off: admitted-images, anonymity,", "had nothing to check: blame"]);
+    has_all(&out, &["turned off: access, admitted-images, anonymity,", "had nothing to check: blame"]);
     assert_eq!(annotations["properties_without_case"][0], "blame");
-    assert_eq!(annotations["properties_off"][1], "anonymity");
+    assert_eq!(annotations["properties_off"][2], "anonymity");
 }
 
 /// The kind and the subject of each entry in a scenario's list, except for properties without a case.

@@ -104,6 +104,12 @@ fn simulated_settings(cast: &Cast, node: NodeId) -> Settings {
     let mut settings = cast.variables(node, &Hint::Default, &address);
     let files = cast.files(node, &settings, round_params(cast.deployment(node)), &address);
     settings.extend(files.into_iter().map(|(variable, text)| (variable.to_owned(), text)));
+
+    // A scenario lists its readers' key and its spare identities from the start. Operators add them when needed.
+    if let Some(mut list) = cast.client_list(node) {
+        list.readers.retain(|reader| cast.all().any(|(node, _)| cast.peer(node) == *reader));
+        settings.insert(ALLOWED_CLIENTS.to_owned(), list.to_string());
+    }
     settings
 }
 
@@ -134,7 +140,8 @@ impl RealDeployment {
         let (archives, nodes): (Vec<_>, Vec<_>) = (0..cast.len()).partition(|node| cast.is_archive(*node));
         let requests = Vec::from_iter(nodes.iter().map(|node| real.request(cast, *node))).join(" ");
 
-        real.summary = real.run(&format!("create server-1 {requests} {flags}"));
+        let audience = if archives.is_empty() { "" } else { "--public" };
+        real.summary = real.run(&format!("create server-1 {requests} {flags} {audience}"));
         for archive in archives {
             let before = real.folders_in("server-1");
             real.run(&format!("add server-1 archive https://{}.invalid", cast.name(archive)));

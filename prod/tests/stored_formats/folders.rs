@@ -55,9 +55,22 @@ impl Folders {
         Ended { code, stdout, stderr }
     }
 
+    /// Lists a member's folder in the home folder, as joining with it has done since release 0.1.3.
+    pub(super) fn list_membership(&self, folder: &str) {
+        let parent = self.path("home/.local/state/zipnet/acme.fixtures");
+        fs::create_dir_all(&parent).unwrap();
+        let folder = self.path(folder).canonicalize().unwrap();
+        fs::write(parent.join("member-folders"), format!("{}\n", folder.display())).unwrap();
+    }
+
     pub(super) fn join(&self, descriptor: &str, folder: &str) -> Process {
-        let [descriptor, folder] = [descriptor, folder].map(|it| self.path(it).display().to_string());
-        Process::of("zipnet", &["join", &descriptor, "--state-dir", &folder], &variables([]))
+        let [descriptor, path] = [descriptor, folder].map(|it| self.path(it).display().to_string());
+        self.start_member(folder, &["join", &descriptor, "--state-dir", &path])
+    }
+
+    pub(super) fn start_member(&self, folder: &str, arguments: &[&str]) -> Process {
+        self.list_membership(folder);
+        Process::of("zipnet", arguments, &variables([("HOME", self.path("home").to_str().unwrap())]))
     }
 
     /// The peer id in a request.

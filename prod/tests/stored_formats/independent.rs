@@ -58,7 +58,7 @@ fn the_founding_requests_give_the_same_descriptor() {
     let requests = requests.map(|name| format!("requests/{name}.request")).join(" ");
     let flags = "--min-operators 2 --min-participants 2 --max-absent 2 --num-slots 8 --slot-bytes 64";
     folders
-        .zipnet(&format!("deployment create founder {requests} {flags} --client-settings false"))
+        .zipnet(&format!("deployment create founder {requests} {flags} --client-settings false --public"))
         .assert_code(0);
     assert_eq!(
         json(&folders.read("founder/descriptor.json")),
@@ -177,6 +177,8 @@ fn a_member_sees_other_operators_and_consents_with_their_fingerprint() {
     let shown = folders.zipnet("descriptor show other.json --format json").json();
     let (join, fingerprint) =
         ("join other.json --state-dir frank --request-to copy", shown["fingerprint"].as_str().unwrap());
+    folders.zipnet(join).assert_code(2).assert_stderr("anyone can make a descriptor");
+    folders.list_membership("frank");
     let refused = folders.zipnet(join);
     for (verb, descriptor) in [("leaves", &json(&stored("frank/descriptor.json"))), ("enters", &shown)] {
         let key = descriptor["statements"][0]["operator"].as_str().unwrap();
@@ -209,6 +211,7 @@ fn a_deployment_folder_is_upgraded_by_its_first_change() {
 #[test]
 fn a_members_folder_is_upgraded_by_its_first_change() {
     let folders = Folders::unpack(STORED);
+    folders.list_membership("frank");
     folders.zipnet("join frank/descriptor.json --state-dir frank --request-to copy --keep 3d").assert_code(0);
     assert_eq!(
         folders.read("frank/.version"),
@@ -220,6 +223,7 @@ fn a_members_folder_is_upgraded_by_its_first_change() {
 #[test]
 fn the_folders_of_a_later_release_are_left_alone() {
     let folders = Folders::unpack(STORED);
+    folders.list_membership("frank");
     for (folder, command) in [
         ("alice", "deployment remove alice frank"),
         ("frank", "join frank/descriptor.json --state-dir frank --keep 0s"),
@@ -253,7 +257,9 @@ fn a_stored_own_key_outlasts_the_signed_request() {
     }
     folders.zipnet("deployment check bob").assert_stdout("own-key");
     fs::copy(fixture("own-key"), folders.path("bob/own-key")).unwrap();
-    assert!(!folders.zipnet("deployment check bob").assert_code(0).stdout.contains("own-key"));
+    assert!(
+        !folders.zipnet("deployment check bob").assert_stdout("No file changes").stdout.contains("own-key")
+    );
 }
 
 #[test]

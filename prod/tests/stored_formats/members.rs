@@ -94,7 +94,7 @@ fn a_members_service_starts_with_the_whole_conversation() {
 
     // The command writes the file anew from what it has loaded, with a line for each entry.
     let before = stored("frank/conversation");
-    let mut joined = Process::of("zipnet", &words[1..], &variables([]));
+    let mut joined = folders.start_member("frank", &words[1..]);
     until_fits("a rewritten file", || folders.read("frank/conversation"), |it| !it.starts_with(&before));
     joined.stop();
 

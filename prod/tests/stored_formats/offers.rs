@@ -38,7 +38,11 @@ fn an_offer_has_its_operators_whole_description() {
 fn the_folders_and_the_installed_server_need_no_change() {
     let folders = Folders::unpack(STORED);
     for owner in ["bob", "carol"] {
-        folders.zipnet(&format!("deployment check {owner}")).assert_code(0).assert_stdout("No file changes");
+        let checked = folders.zipnet(&format!("deployment check {owner}"));
+        checked
+            .assert_code(1)
+            .assert_stdout("No file changes")
+            .assert_stdout("Anybody can read this instance");
     }
     folders.zipnet("deployment check dave").assert_code(0).assert_stdout("Nothing needs to change");
     folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("is up to date");

@@ -163,13 +163,14 @@ impl Embedded {
 }
 
 /// Has a reader link under a fresh identity, and returns the id of its secret. In a private instance, that secret becomes
-/// its listed key.
+/// its listed key. So it does in a test without a descriptor, whose instance may be private.
 fn give_up_identity(config: &mut Config, environment: &BTreeMap<String, String>) -> Option<PeerId> {
     derivation::choose(config, environment, |_| None);
     config.derivations = Derivations::default();
     let secret = config.secret.take()?;
     let peer = Identity::from_secret(&secret).peer();
-    config.reader_key = config.is_private().then_some(secret);
+    config.reader_key =
+        (config.is_private() || config.is_test && config.descriptor.is_none()).then_some(secret);
     Some(peer)
 }
 

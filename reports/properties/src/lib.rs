@@ -66,6 +66,7 @@ pub mod access;
 pub mod admitted_images;
 pub mod agreement;
 pub mod anonymity;
+mod audience;
 pub mod authenticity;
 pub mod blame;
 pub mod calm;

@@ -189,10 +189,10 @@ mod tests {
     fn only_the_prefix_makes_a_client_pending() {
         let [one, two, three] = [1, 2, 3].map(peer);
         let text = format!(
-            "\u{feff} #zipnet:pending {two} # Ann\r{one} # pending\n# pending {three}\n#zipnet:pending {one}"
+            "\u{feff} #zipnet:pending {two} # Ann\r{one} # pending\n# pending {three}\n#zipnet:pending {one}\n\
+             #zipnet:reader {three}"
         );
-        let list =
-            ClientList { counted: [one].into(), pending: [two].into(), readers: [PeerId([3; 32])].into() };
+        let list = ClientList { counted: [one].into(), pending: [two].into(), readers: [three].into() };
         assert_eq!(parse_client_list(&text).as_ref(), Ok(&list));
         assert_eq!(parse_client_list(&list.to_string()).as_ref(), Ok(&list));
         assert_eq!(parse_peer_list(&list.to_string()), Ok(list.counted), "as earlier releases read it");

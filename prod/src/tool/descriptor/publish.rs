@@ -61,7 +61,7 @@ pub(super) fn command() -> Command {
 pub(crate) fn secret_flag() -> Arg {
     file_option("secret-file").help(
         "Secret of one of your nodes, with which the rounds of a private instance are read. It is needed to name a new \
-         server or to end a log",
+         server, to end a log, or to send a history",
     )
 }
 
@@ -103,10 +103,14 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
     }
     let mut config = reader_config(descriptor.clone(), publication)?;
     let is_blind = descriptor.is_private && config.secret.is_none();
-    if is_blind && !publication.is_forced && guard::needs_records(&descriptor, &statement) {
+    if is_blind
+        && !publication.is_forced
+        && (guard::needs_records(&descriptor, &statement)
+            || history::local(publication, &statement)?.is_some())
+    {
         bail!(
-            "this instance is private, and the statement must be checked against its rounds: pass the secret of one \
-             of your nodes as --secret-file"
+            "this instance is private, and the statement or your history must be checked against what its nodes serve: \
+             pass the secret of one of your nodes as --secret-file"
         );
     }
     let known = config.bootstrap.clone();

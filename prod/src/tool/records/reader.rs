@@ -132,15 +132,16 @@ pub(super) fn checked_config(
     }
     let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
     let mut variables = variables(matches, environment);
+    variables
+        .extend(matches.get_one::<String>(SECRET_FILE).map(|path| (SECRET_FILE.to_owned(), path.clone())));
     let plain = config(&variables, matches).map_err(explain)?;
     let Some(descriptor) = plain.private_descriptor().filter(|_| !is_offline) else { return Ok(plain) };
 
     let mut folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
-    if let Some(path) = matches.get_one::<String>(SECRET_FILE) {
-        variables.insert(SECRET_FILE.to_owned(), path.clone());
-    } else if let Some(secret) =
-        [SECRET_FILE, SECRET].into_iter().find_map(|name| environment.get_key_value(name))
-    {
+    if variables.contains_key(SECRET_FILE) {
+        return Ok(plain.client_folders(folders));
+    }
+    if let Some(secret) = [SECRET_FILE, SECRET].into_iter().find_map(|name| environment.get_key_value(name)) {
         variables.insert(secret.0.clone(), secret.1.clone());
     } else if let Some(member) = join::member_access(descriptor, environment)? {
         variables.insert(SECRET.to_owned(), member.secret);

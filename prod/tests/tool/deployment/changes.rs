@@ -14,7 +14,7 @@ fn protections(folder: &Folder, node: &str) -> Vec<(String, String)> {
 }
 
 fn hardened() -> Folder {
-    let flags = "--clients 5 --min-participants 4 --max-absent 1 --operators 3 --min-operators 2 --archive http://127.0.0.1:1/a";
+    let flags = "--clients 5 --min-participants 4 --max-absent 1 --operators 3 --min-operators 2 --public --archive http://127.0.0.1:1/a";
     let folder = Folder::init(&format!("{ADDRESSES} {flags}"));
     let key = "77".repeat(32);
     for node in fs::read_dir(&folder.path).unwrap().map(|entry| entry.unwrap().path()) {

@@ -50,8 +50,10 @@ fn the_terms_follow_the_key() {
 fn a_repaired_history_reaches_the_aggregator() {
     let (folder, _nodes) = running();
     sign_two_statements(&folder);
-    let publish = || folder.ok("descriptor publish ./third --descriptor ./descriptor.json");
+    let blind = "descriptor publish ./third --descriptor ./descriptor.json";
+    let publish = || folder.ok(&format!("{blind} --secret-file ./server-3/secret"));
     folder.ok(&end_term("./second", 900));
+    folder.run(blind).assert_code(1).assert_stderr("--secret-file");
     publish();
 
     lose_own_copies(&folder);

@@ -5,6 +5,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
+use zipnet_node::descriptor::Descriptor;
+
 use super::Folder;
 use crate::support::{NAME, command};
 
@@ -12,6 +14,10 @@ pub(super) const MEMBERS: usize = 6;
 
 /// Operator N has the folder `oN`, the key `kN` and the machine `rootN`. The members are `m0` and so on.
 pub(super) fn founded() -> Folder {
+    founded_with("")
+}
+
+fn founded_with(flags: &str) -> Folder {
     let scratch = tempfile::tempdir().unwrap();
     let world = Folder { path: scratch.path().to_owned(), _scratch: scratch };
     let operators = (0..3).map(|n| (format!("o{n}"), format!("server s{n}.example:1 --key k{n}")));
@@ -21,7 +27,7 @@ pub(super) fn founded() -> Folder {
         world.request(&name, &what);
         format!(" {name}.request")
     }));
-    world.must(0, &format!("create o0{requests} --install"));
+    world.must(0, &format!("create o0{requests} --install {flags}"));
     for n in 1..3 {
         fs::copy(
             world.file("o0/server/committee-secret"),
@@ -61,6 +67,12 @@ impl Folder {
         let before = self.contents();
         let text = self.attempt(operator, arguments).expect_err(cause);
         assert!(text.contains(cause) && self.contents() == before, "{text}");
+    }
+
+    /// A member's first `apply`, of the first operator's description.
+    fn first_apply(&self, member: &str) -> String {
+        let fingerprint = Descriptor::parse(&self.read("o0/descriptor.json")).unwrap().fingerprint();
+        format!("apply {member} o0/deployment.toml --fingerprint {fingerprint}")
     }
 
     /// Returns the peer id.
@@ -199,7 +211,8 @@ fn a_second_key_for_a_server_is_a_risk() {
 #[test]
 fn a_member_confirms_what_could_single_it_out() {
     let (world, apply) = (founded(), "apply m0 o0/deployment.toml");
-    world.must(0, apply);
+    world.fails(0, apply, "pass it as --fingerprint");
+    world.must(0, &world.first_apply("m0"));
     let printed = world.must(0, "set o0 --min-participants 4");
     let confirmed =
         format!("{apply} --fingerprint {:.64}", printed.split_once("--fingerprint \\ ").unwrap().1);
@@ -290,8 +303,8 @@ fn an_installation_waits_for_a_retirement_which_waits_for_the_statement() {
 
 #[test]
 fn changed_routes_are_shown_in_full() {
-    let world = founded();
-    world.must(0, "apply m0 o0/deployment.toml");
+    let world = founded_with("--public");
+    world.must(0, &world.first_apply("m0"));
     let shows = |expected: &str| {
         for folder in ["m0", "o1"] {
             let printed = world.must(1, &format!("apply {folder} o0/deployment.toml"));
@@ -312,10 +325,11 @@ fn changed_routes_are_shown_in_full() {
 #[test]
 fn an_omitted_server_does_not_skip_the_first_review() {
     let world = founded();
+    let honest = world.first_apply("m0");
     world.edit("o0/deployment.toml", |text| {
         text.replace("{ name = \"server-3", "#").replace("send_delay = \"1", "send_delay = \"1000")
     });
-    assert!(world.must(0, "apply m0 o0/deployment.toml").contains("send_delay is 1000 instead of"));
+    world.fails(0, &honest, "different fingerprint");
     assert!(world.must(0, "apply g o0/deployment.toml").contains(&world.id("m1/client")));
 }
 
@@ -323,7 +337,7 @@ fn an_omitted_server_does_not_skip_the_first_review() {
 fn git_shares_only_the_description_which_names_no_member() {
     let world = founded();
     assert_eq!(world.request("alice", "client"), world.request("alice", "client"));
-    world.fails(0, "apply alice o0/deployment.toml", "does not list the client");
+    world.fails(0, &world.first_apply("alice"), "does not list the client");
     world.must(0, "add o0 client --request alice.request");
     assert!(world.must(0, "remove o0 alice").contains(&world.id("alice/client")[..10]));
     world.fails(0, "add o0 client --request alice.request", "which was removed");
@@ -420,7 +434,7 @@ fn a_removal_can_be_taken_without_a_weaker_setting_and_force_does_not_reach_the_
 #[test]
 fn a_member_rehearses_all_steps_and_an_invalid_node_none() {
     let world = founded();
-    for command in ["apply m0 o0/deployment.toml", "remove o0 m1", "set o0 --row-bytes 32"] {
+    for command in [&world.first_apply("m0"), "remove o0 m1", "set o0 --row-bytes 32"] {
         world.must(0, command);
     }
     let printed = world.must(0, "apply m0 o0/deployment.toml --force --scenario change.toml");
@@ -451,7 +465,7 @@ fn a_request_does_not_overwrite_its_new_key_under_another_path() {
 
 #[test]
 fn a_merge_does_not_drop_an_archive_that_was_added_at_the_same_time() {
-    let world = founded();
+    let world = founded_with("--public");
     world.must(0, "add o0 archive https://one.example/");
     world.must(1, "add o1 archive https://other.example/");
     world.fails(1, "apply o1 o0/deployment.toml", "https://other.example");

@@ -40,7 +40,7 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     let lands = |message| {
         let round = assert_lands(&folder.path.join("client-1/state"), message);
         let read = folder.run(&format!(
-            "tail --descriptor ./descriptor.json --from {round} --count 3 --listen 127.0.0.1:0"
+            "tail --descriptor ./descriptor.json --secret-file ./client-2/secret --from {round} --count 3 --listen 127.0.0.1:0"
         ));
         assert!(!read.assert_code(0).assert_stdout(message).stderr.contains("pin"), "{}", read.stderr);
         round
@@ -55,8 +55,11 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         );
     }
 
-    let publish =
-        |statement: &str| format!("descriptor publish {statement} --descriptor ./descriptor.json --refresh");
+    let publish = |statement: &str| {
+        format!(
+            "descriptor publish {statement} --descriptor ./descriptor.json --refresh --secret-file ./server-1/secret"
+        )
+    };
     folder.ok("descriptor sign --key ./offline/operator-1.key --resign --to ./resigned");
     folder
         .run(&publish("./resigned"))

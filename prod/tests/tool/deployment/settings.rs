@@ -57,7 +57,7 @@ fn a_single_folder_does_not_stand_for_the_group() {
 
 #[test]
 fn a_rehearsal_notes_the_edits_of_an_archive() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 3 --archive http://127.0.0.1:1/a"));
+    let folder = Folder::init(&format!("{ADDRESSES} --clients 3 --public --archive http://127.0.0.1:1/a"));
     let is_noted = || {
         folder.ok("deployment add ./ archive http://127.0.0.1:1/b --dry-run --scenario ./change.toml");
         folder.read("change.toml").contains("the edits in an archive's folder")

@@ -7,6 +7,8 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
+use zipnet_link::config::parse_client_list;
+
 use super::Operator;
 use crate::support::{Ended, NAME, Process, binary, reserved_address, variables, zipnet};
 
@@ -126,7 +128,10 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
     let id = |name: &str| read(&format!("{name}/node.env")).lines().nth(1).unwrap()[2..].to_owned();
     let list = format!("\nZIPNET_AGGREGATOR={},{}\n", id("aggregator-1"), id("aggregator-2"));
     assert!(read("server-2/node.env").contains(&list));
-    assert_eq!(read("aggregator-2/allowed-clients"), format!("{}\n{}\n", id("client-1"), id("client-2")));
+    let list = parse_client_list(&read("aggregator-2/allowed-clients")).unwrap();
+    let ids = |names: [&str; 2]| names.map(|name| id(name).parse().unwrap()).into();
+    assert_eq!(list.counted, ids(["client-1", "client-2"]));
+    assert_eq!(list.readers, ids(["aggregator-1", "aggregator-2"]));
 
     let key = read("offline/operator-1.key");
     init(&folder, three, "127.0.0.1:4", &[]).assert_code(1).assert_stderr("never overwrites");

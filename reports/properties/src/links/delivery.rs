@@ -1,7 +1,8 @@
 //! The delivery rule of the `links` property: until the sender loses a link, its messages arrive unchanged and in order.
 //!
 //! A fault of the network delays messages or ends the link, but drops none in between. A message that another one has
-//! overtaken is therefore lost, whatever the faults are, unless a fault had let the sender's queue fill.
+//! overtaken is therefore lost, whatever the faults are, unless a fault had let the sender's queue fill, or a private
+//! instance does not list the receiver.
 //!
 //! A message counts as sent when a machine emits it. A client may hold an envelope back behind a backlog, so such an
 //! envelope counts only when it reaches the transport.
@@ -16,6 +17,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::is_envelope;
 
 use super::nodes::{Nodes, Process};
+use crate::audience::Audiences;
 use crate::cluster::grace;
 use crate::digests::hash;
 use crate::model::common_input;
@@ -35,6 +37,7 @@ const LATE_ANSWERS: Duration = Duration::from_secs(2);
 pub(super) struct Delivery {
     /// The links that each machine knows of, by its own peer id and the other one.
     ends: BTreeMap<(PeerId, PeerId), End>,
+    audiences: Audiences,
     pub(super) delivered: u64,
 }
 
@@ -42,6 +45,7 @@ pub(super) struct Delivery {
 struct End {
     node: usize,
     linked_at: Time,
+    has_delivered: bool,
     /// What it has sent and the other end has not received, oldest first.
     pending: VecDeque<Sent>,
 }
@@ -54,7 +58,7 @@ struct Sent {
     is_envelope: bool,
     /// Whether it was seen to reach the transport. Only a client's messages are.
     is_transmitted: bool,
-    /// Whether a queue that a fault had filled refused a message at that moment.
+    /// Whether a queue that a fault had filled refused a message at that moment, or the receiver was not listed.
     may_be_dropped: bool,
 }
 
@@ -66,6 +70,7 @@ impl Delivery {
         seen: Seen<'_>,
         nodes: &Nodes<'_>,
     ) -> Result<(), String> {
+        self.audiences.see(subject, seen);
         if seen.begins() {
             self.ends.retain(|_, end| end.node != subject.node);
         }
@@ -97,7 +102,12 @@ impl Delivery {
         let Seen::Step(Step::Took { input, effects, .. }) = seen else { return Ok(()) };
         match common_input(input) {
             Some(Input::Linked { peer, .. }) => {
-                let end = End { node: subject.node, linked_at: now, pending: VecDeque::new() };
+                let end = End {
+                    node: subject.node,
+                    linked_at: now,
+                    has_delivered: false,
+                    pending: VecDeque::new(),
+                };
                 self.ends.insert((own, *peer), end);
             }
             Some(Input::Unlinked { peer }) => _ = self.ends.remove(&(own, *peer)),
@@ -121,15 +131,19 @@ impl Delivery {
 
             last.take_if(|(hashed, _)| !core::ptr::eq(*hashed, &**bytes));
             let (_, digest) = *last.get_or_insert_with(|| (bytes, hash(bytes)));
-            end.pending.push_back(Sent::new(now, digest, bytes));
+            let may_be_dropped = !self.audiences.must_serve(subject, *to, end.has_delivered);
+            end.pending.push_back(Sent { may_be_dropped, ..Sent::new(now, digest, bytes) });
         }
     }
 
     fn receive(&mut self, pair: (PeerId, PeerId), bytes: &[u8], nodes: &Nodes<'_>) -> Result<(), String> {
-        let Some(End { linked_at, pending, .. }) = self.ends.get_mut(&pair) else { return Ok(()) };
+        let Some(End { linked_at, has_delivered, pending, .. }) = self.ends.get_mut(&pair) else {
+            return Ok(());
+        };
         let digest = hash(bytes);
         let Some(place) = pending.iter().position(|sent| sent.digest == digest) else { return Ok(()) };
         self.delivered += 1;
+        *has_delivered = true;
         let matched = pending[place];
         let overtaken = pending.drain(..=place).take(place).rfind(|sent| !sent.may_be_dropped);
         // If the match could be discarded, the receiver may have got a later copy instead.

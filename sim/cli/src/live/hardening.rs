@@ -13,7 +13,7 @@ use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 
 use super::machines::Machines;
-use super::reader;
+use super::reader::{self, Reader};
 
 impl Machines<'_> {
     /// Replaces a file next to a node's state folder, and returns its path.
@@ -52,6 +52,7 @@ impl Machines<'_> {
             [Role::Server, Role::Aggregator].into_iter().flat_map(|role| self.cast.of_role(home, role));
         let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.proxy.listens(node).to_string());
         command.arg("--bootstrap").arg(peers);
+        command.args(self.readers.get(home).and_then(Reader::key_argument));
         // A scenario may publish a statement that stops rounds. Release 07d5a64b has no such guard, and no such flag.
         let help = Command::new(command.get_program()).args(["descriptor", "publish", "--help"]).output()?;
         command.args(String::from_utf8_lossy(&help.stdout).contains("--force").then_some("--force"));

@@ -120,7 +120,11 @@ impl<'a> Machines<'a> {
             let name = if home == 0 { "reader".to_owned() } else { format!("{}-reader", deployment.name) };
             let (folder, env) = (binaries.folder(), build::settings(round_params(deployment)));
             let (instance, listens) = (instance_of(deployment), proxy.listens(cast.len() + home));
-            readers.push(Reader::new(&name, &instance, folder, env, listens, state, logs));
+            let mut reader = Reader::new(&name, &instance, folder, env, listens, state, logs);
+            if let Some(secret) = cast.reader_secret(home) {
+                reader.give_key(&secret)?;
+            }
+            readers.push(reader);
         }
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
             build: binaries.own(),

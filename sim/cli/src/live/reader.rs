@@ -3,8 +3,10 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::io;
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
 use std::net::SocketAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::types::time::Time;
@@ -29,6 +31,8 @@ pub(super) struct Reader {
     state: PathBuf,
     printed: Tail,
     complaints: PathBuf,
+    /// The file of its listed key, in a private instance.
+    key: Option<PathBuf>,
     process: Option<Process>,
     /// When it may begin.
     next: Time,
@@ -55,9 +59,29 @@ impl Reader {
             state: state.join(name),
             printed: Tail::new(logs.join(format!("{name}.out"))),
             complaints: logs.join(format!("{name}.log")),
+            key: None,
             process: None,
             next: Time::default(),
         }
+    }
+
+    pub(super) fn give_key(&mut self, secret: &str) -> io::Result<()> {
+        let path = self.state.with_extension("secret");
+        fs::create_dir_all(path.parent().unwrap_or(&path))?;
+        OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o600)
+            .open(&path)?
+            .write_all(secret.as_bytes())?;
+        self.key = Some(path);
+        Ok(())
+    }
+
+    /// The argument with which a command reads as this reader does.
+    pub(super) fn key_argument(&self) -> Option<String> {
+        self.key.as_ref().map(|path| format!("--secret-file={}", path.display()))
     }
 
     /// Starts it if it does not run and `peers` are known. The lines that it has printed since the last call.
@@ -80,6 +104,8 @@ impl Reader {
                 &format!("--listen={}", self.listens),
                 &format!("--state-dir={}", self.state.display()),
             ];
+            let key = self.key_argument();
+            let arguments = Vec::from_iter(arguments.into_iter().chain(key.as_deref()));
             let (out, complaints) = (self.printed.path(), &self.complaints);
             let process = Process::start(&self.binary, &arguments, &self.env, out, complaints)?;
             self.process = Some(process);

@@ -67,7 +67,7 @@ impl<'a> HistoryUpdate<'a> {
             self.remaining = RemainingWork::CheckTerm;
         }
         let new_servers = self.new_servers(held);
-        if new_servers.is_empty() && self.local()?.is_none() {
+        if new_servers.is_empty() && local(self.publication, self.next)?.is_none() {
             return Ok(());
         }
         self.fetch().await;
@@ -137,7 +137,7 @@ impl<'a> HistoryUpdate<'a> {
         replaced: &Statement,
         mut until: BTreeMap<LogId, Round>,
     ) -> Result<(), CliError> {
-        let mut draft = HistoryDraft::open(self.folder(), key, &self.next.declares.instance)?;
+        let mut draft = HistoryDraft::open(folder(self.publication), key, &self.next.declares.instance)?;
         if let ServedHistory::Found(served) = &self.served {
             draft.merge(served).context("failed to use the aggregator's copy of your history")?;
         }
@@ -171,7 +171,7 @@ impl<'a> HistoryUpdate<'a> {
 
     /// Gives the folder's history to the aggregators.
     async fn send(&self) -> Result<(), CliError> {
-        let Some(local) = self.local()? else { return Ok(()) };
+        let Some(local) = local(self.publication, self.next)? else { return Ok(()) };
         let newest = match &self.served {
             ServedHistory::NoArchive => return Ok(()),
             ServedHistory::Found(served) if includes(served, &local) => served,
@@ -235,7 +235,7 @@ impl<'a> HistoryUpdate<'a> {
 
     /// The start of a command that signs the history offline. The aggregator's copy is saved for it.
     fn signing_command(&self) -> Result<String, CliError> {
-        let command = format!("zipnet descriptor history --key KEY --to {}", word(self.folder()));
+        let command = format!("zipnet descriptor history --key KEY --to {}", word(folder(self.publication)));
         let ServedHistory::Found(served) = &self.served else { return Ok(command) };
         let name = format!("served-history-{}.json", served.operator.short());
         let copy = self.save(&name, &history_text(served))?;
@@ -244,7 +244,7 @@ impl<'a> HistoryUpdate<'a> {
 
     /// Writes a file into the folder, and returns its path for a shell.
     fn save(&self, name: &str, text: &str) -> Result<String, CliError> {
-        let path = self.folder().join(name);
+        let path = folder(self.publication).join(name);
         files::replace(&path, text.as_bytes()).path_context("failed to write", &path)?;
         Ok(word(&path))
     }
@@ -253,7 +253,7 @@ impl<'a> HistoryUpdate<'a> {
     fn has_term(&self, statement: &Statement) -> Result<bool, CliError> {
         let has_it = |history: &History| history.terms.range(statement.declares.sequence..).next().is_some();
         let is_served = matches!(&self.served, ServedHistory::Found(served) if has_it(served));
-        Ok(is_served || self.local()?.as_ref().is_some_and(has_it))
+        Ok(is_served || local(self.publication, self.next)?.as_ref().is_some_and(has_it))
     }
 
     /// The servers that take over from those of `replaced`.
@@ -268,16 +268,20 @@ impl<'a> HistoryUpdate<'a> {
         self.served =
             served_history::fetch(self.node, self.next.operator, &self.next.declares.instance).await;
     }
+}
 
-    fn local(&self) -> Result<Option<History>, CliError> {
-        read_if_present(&self.folder().join(history_name(self.next.operator)))
-    }
+/// The history of the statement's operator, beside the descriptor.
+pub(super) fn local(
+    publication: &Publication<'_>,
+    statement: &Statement,
+) -> Result<Option<History>, CliError> {
+    read_if_present(&folder(publication).join(history_name(statement.operator)))
+}
 
-    /// The folder of the descriptor.
-    fn folder(&self) -> &Path {
-        let parent = self.publication.descriptor.parent();
-        parent.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-    }
+/// The folder of the descriptor.
+fn folder<'a>(publication: &Publication<'a>) -> &'a Path {
+    let parent = publication.descriptor.parent();
+    parent.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 fn warn(text: &str) {

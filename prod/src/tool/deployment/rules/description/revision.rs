@@ -65,9 +65,12 @@ impl Description {
         let revisions =
             Vec::from_iter(self.revisions.iter().filter(|(key, count)| *key != PENDING && **count > 0));
 
+        // Without readers, the digest is the one that release 0.1.4 offers.
+        let kinds = Kind::ALL.into_iter().filter(|it| *it != Kind::Reader || !nodes_of(*it).is_empty());
+
         let content = json!({
             "revisions": revisions,
-            "nodes": Kind::ALL.map(nodes_of),
+            "nodes": Vec::from_iter(kinds.map(nodes_of)),
             "members": self.members,
             "removals": removals,
             "published": statements(&self.descriptor.operators),
