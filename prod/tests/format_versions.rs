@@ -45,6 +45,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/deployment-1"),
     (formats::DEPLOYMENT, 2, "prod/tests/fixtures/deployment-2"),
     (formats::DEPLOYMENT, 3, "prod/tests/fixtures/deployment-3"),
+    (formats::DEPLOYMENT, 3, "prod/tests/fixtures/deployment-3-private"),
     (formats::DEPLOYMENT_FOLDER, 1, "prod/tests/fixtures/5214ca64/offers/alice"),
     (formats::DEPLOYMENT_FOLDER, 2, "prod/tests/fixtures/folder-versions/deployment"),
     (formats::MEMBER_FOLDER, 1, "prod/tests/fixtures/5214ca64/offers/frank"),

@@ -66,7 +66,7 @@ fn an_offer_of_format_1_is_read_whole() {
 
 #[test]
 fn descriptions_of_formats_2_and_3_are_read_whole() {
-    for stored in ["deployment-2", "deployment-3"] {
+    for stored in ["deployment-2", "deployment-3", "deployment-3-private"] {
         let folder = copy(stored);
         output("zipnet", &["deployment", "apply", &folder.path().display().to_string()]);
         for name in ["deployment.toml", "descriptor.json"] {

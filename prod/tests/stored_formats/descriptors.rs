@@ -48,10 +48,16 @@ fn version_3_keeps_its_fingerprint_and_converts_for_older_clients() {
 }
 
 #[test]
-fn version_4_keeps_its_period_and_fingerprint() {
-    let shown = shown(&fixture("deployment-3/descriptor.json"));
-    assert_contains(&shown, &json(&text("deployment-3/descriptor.json")));
-    assert_eq!(shown["fingerprint"], "1feb1f5a1bfb398f0580bcf86f889440d4fed67d3ca9bd82640fb4cb4b5ea4b2");
+fn version_4_keeps_its_period_audience_and_fingerprint() {
+    for (folder, fingerprint) in [
+        ("deployment-3", "1feb1f5a1bfb398f0580bcf86f889440d4fed67d3ca9bd82640fb4cb4b5ea4b2"),
+        ("deployment-3-private", "648f41237ee15567b06359713cf960b1409d2612062e1fc58ed1193f9a46be6d"),
+    ] {
+        let path = format!("{folder}/descriptor.json");
+        let shown = shown(&fixture(&path));
+        assert_contains(&shown, &json(&text(&path)));
+        assert_eq!(shown["fingerprint"], fingerprint);
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::folders::Folders;
 use super::{assert_contains, entries, fixture, json, json_lines, text, unpack};
-use crate::support::{Instance, Node, Process, until_fits, variables};
+use crate::support::{Instance, Node, until_fits};
 
 const STORED: &str = "4881d415/members";
 const EXPECTED: &str = "4881d415/expected/members";

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
 
-use zipnet_link::config::parse_client_list;
+use zipnet_link::config::{parse_client_list, parse_peer_list};
 
 use super::Operator;
 use crate::support::{Ended, NAME, Process, binary, reserved_address, variables, zipnet};
@@ -129,7 +129,7 @@ fn init_lists_aggregators_in_order_and_writes_nothing_after_a_mistake() {
     let list = format!("\nZIPNET_AGGREGATOR={},{}\n", id("aggregator-1"), id("aggregator-2"));
     assert!(read("server-2/node.env").contains(&list));
     let list = parse_client_list(&read("aggregator-2/allowed-clients")).unwrap();
-    let ids = |names: [&str; 2]| names.map(|name| id(name).parse().unwrap()).into();
+    let ids = |names: [&str; 2]| parse_peer_list(&names.map(id).join("\n")).unwrap();
     assert_eq!(list.counted, ids(["client-1", "client-2"]));
     assert_eq!(list.readers, ids(["aggregator-1", "aggregator-2"]));
 
