@@ -443,8 +443,20 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
         &self.servers() | &self.relays
     }
 
-    fn listed_nodes(&self) -> BTreeSet<PeerId> {
-        &self.members() | &self.pins
+    fn listed_nodes(&self, node: &Node<W, C>) -> BTreeSet<PeerId> {
+        let (config, believed) = (&node.config, self.runner.machine.believed());
+        let described = config.descriptor.iter().flat_map(|descriptor| descriptor.operators.held());
+        let mut known = BTreeSet::from_iter(described.flat_map(|it| it.declares.servers.iter().copied()));
+        known.extend(config.bootstrap.iter().map(|peer| peer.peer));
+        let mut nodes = &self.relays | &self.pins;
+
+        // Any peer can show a first header to an aggregator that no bootstrap server has reached yet.
+        if !believed.named.is_empty() || config.bootstrap.is_empty() {
+            known.extend(&believed.servers);
+            nodes.extend(believed.last_roster());
+        }
+        nodes.extend(node.stated_servers().filter(|server| known.contains(server)));
+        nodes
     }
 
     fn is_registered(&self, peer: &PeerId) -> bool {

@@ -264,7 +264,7 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for RelayDriver<W, C> {
         self.runner.machine.aggregator()
     }
 
-    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+    fn listed_nodes(&self, _: &Node<W, C>) -> BTreeSet<PeerId> {
         self.aggregators.clone()
     }
 

@@ -17,6 +17,22 @@ spec:
     - { name: tunnel, port: 4100, protocol: TCP }
     - { name: metrics, port: 9100, protocol: TCP }
 ---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: zipnet
+spec:
+  podSelector:
+    matchLabels: { app.kubernetes.io/name: zipnet }
+  ingress:
+    - ports: [{ port: 4100, protocol: UDP }, { port: 4100, protocol: TCP }]
+    # The metrics port shows who is absent from rounds. Probes come from the pod's own machine, which no policy blocks.
+    - ports: [{ port: 9100, protocol: TCP }]
+      from:
+        - namespaceSelector: {}
+          podSelector:
+            matchLabels: { zipnet-metrics: "true" }
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

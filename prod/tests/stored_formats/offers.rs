@@ -60,6 +60,17 @@ fn a_merge_leads_to_the_revision_that_the_release_offers() {
 }
 
 #[test]
+fn one_operator_cannot_choose_for_the_others_to_stay_public() {
+    let folders = Folders::unpack(STORED);
+    folders.zipnet("deployment set alice --public").assert_code(0);
+
+    let apply = "deployment apply carol alice/deployment.toml";
+    folders.zipnet(apply).assert_code(1).assert_stderr("anybody can go on reading");
+    folders.zipnet(&format!("{apply} --force")).assert_code(0);
+    assert!(!folders.zipnet("deployment check carol").stdout.contains("Anybody can read"));
+}
+
+#[test]
 fn the_history_beside_a_key_keeps_its_terms() {
     let shown = Folders::unpack(STORED).zipnet("descriptor show keys/bob.key.history --format json").json();
     assert_contains(&shown, &json(&text(&format!("{EXPECTED}/history.json"))));

@@ -17,6 +17,8 @@ pub(crate) struct Audiences {
     processes: BTreeMap<usize, Audience>,
     /// The servers, aggregators and relays that another node's operator has named, at any time.
     ever_named: BTreeSet<PeerId>,
+    /// Whether servers admit each other by lists, so that one operator's statement names nobody for the others.
+    has_server_lists: bool,
     /// The servers that each operator's statements have named.
     stated: BTreeMap<PeerId, BTreeSet<PeerId>>,
     /// The servers that another statement of their operator leaves out.
@@ -44,7 +46,9 @@ impl Audiences {
                 self.of(subject).nodes.retain(|node| *node == aggregator);
             }
             Seen::Declared(statement) => {
-                self.ever_named.extend(&statement.declares.servers);
+                if !self.has_server_lists {
+                    self.ever_named.extend(&statement.declares.servers);
+                }
                 self.declared(statement);
             }
             Seen::Access(Access::Lists(list)) => self.of(subject).lists.push(list.clone()),
@@ -78,6 +82,7 @@ impl Audiences {
         let mut nodes = BTreeSet::new();
         match &config.part {
             Part::Server(part) => {
+                self.has_server_lists |= part.allowed.is_some();
                 self.name(subject, part.allowed.iter().flatten().copied());
                 nodes.extend(part.aggregator.iter().chain(&part.standbys));
             }

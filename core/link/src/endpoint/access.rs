@@ -131,11 +131,10 @@ impl<H: Host> Endpoint<H> {
             || entry.role().is_some_and(|role| self.is_proven(role))
     }
 
-    /// The servers and aggregators that this node serves. A peer that only gossip or a bootstrap list names is not among
-    /// them, because it may have been removed.
+    /// The servers and aggregators that this node serves. A peer that only gossip, a bootstrap list or a statement names
+    /// is not among them: it may have been removed, and one operator signs a statement alone.
     fn listed_nodes(&self, driver: &dyn Driver<H>) -> BTreeSet<PeerId> {
-        let mut nodes = driver.listed_nodes();
-        nodes.extend(self.stated_servers());
+        let mut nodes = driver.listed_nodes(self);
         nodes.insert(self.own.peer);
         nodes
     }

@@ -220,7 +220,7 @@ pub trait Peers<H: Host> {
     }
 
     /// The servers, aggregators and relays to which this role sends the rounds of a private instance.
-    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+    fn listed_nodes(&self, _: &Endpoint<H>) -> BTreeSet<PeerId> {
         BTreeSet::new()
     }
 

@@ -304,7 +304,7 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for ServerDriver<W, C> {
         self.known_servers().into_iter().chain(self.aggregator()).collect()
     }
 
-    fn listed_nodes(&self) -> BTreeSet<PeerId> {
+    fn listed_nodes(&self, _: &Node<W, C>) -> BTreeSet<PeerId> {
         let mut nodes = self.members();
         nodes.extend(self.part.allowed.iter().flatten());
         nodes.extend(self.part.aggregator.iter().chain(&self.part.standbys));

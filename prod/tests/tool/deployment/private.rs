@@ -49,6 +49,7 @@ fn only_members_and_listed_readers_get_messages() {
     folder.ok("deployment add ./ reader");
     read_with(&folder, "reader-1.secret", "60s").assert_stdout("for the members");
     folder.ok("deployment remove ./ reader-1");
+    let former_member = folder.id("client-3");
     folder.ok("deployment remove ./ client-3");
     for removed in ["reader-1.secret", "client-3/secret"] {
         until_fits(
@@ -65,6 +66,18 @@ fn only_members_and_listed_readers_get_messages() {
     let client = variables([("ZIPNET_STATE_DIR", &folder.file("client-2/state"))]);
     run("zipnet", &Vec::from_iter(words.split(' ')), &client).assert_stdout("for the members");
     assert_eq!(links(), before);
+
+    // One operator signs a statement alone, so that lists nobody.
+    folder.ok(&format!(
+        "descriptor sign --key ./offline/operator-1.key --servers {former_member} --to ./claim"
+    ));
+    folder.ok("descriptor publish ./claim --descriptor ./descriptor.json --force");
+    let refused = until_fits(
+        "the aggregator's refusal",
+        || read_with(&folder, "client-3/secret", "4s"),
+        |read| read.stderr.contains(&format!("{:.10} sends no rounds", folder.id("aggregator-1"))),
+    );
+    assert_eq!(refused.stdout, "");
 }
 
 #[test]

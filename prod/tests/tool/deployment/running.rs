@@ -32,7 +32,7 @@ fn on_terminal(folder: &Folder, arguments: &str) -> String {
 fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
     let [one, two, three, four, aggregator] = [(); 5].map(|()| reserved_address().to_string());
     let folder = Folder::init(&format!(
-        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3 {SHORT_ROUNDS}"
+        "--servers {one},{two},{three} --aggregators {aggregator} --clients 2 --operators 3 --public {SHORT_ROUNDS}"
     ));
     // The server that starts the log comes last.
     let names = ["client-1", "client-2", "aggregator-1", "server-3", "server-2", "server-1"];
@@ -55,11 +55,8 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
         );
     }
 
-    let publish = |statement: &str| {
-        format!(
-            "descriptor publish {statement} --descriptor ./descriptor.json --refresh --secret-file ./server-1/secret"
-        )
-    };
+    let publish =
+        |statement: &str| format!("descriptor publish {statement} --descriptor ./descriptor.json --refresh");
     folder.ok("descriptor sign --key ./offline/operator-1.key --resign --to ./resigned");
     folder
         .run(&publish("./resigned"))

@@ -230,7 +230,8 @@ fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> 
     }
     let word = if kind == Kind::Aggregator { "standby" } else { kind.name() };
     let address = node.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
-    deployment.report.equivalent = Some(format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
+    deployment.report.equivalent =
+        (kind != Kind::Reader).then(|| format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
     sign(deployment, &mut node, matches)?;
     deployment.overrides.peers.insert(node.peer);
     if matches!(matches.try_get_one("pending"), Ok(Some(true))) {

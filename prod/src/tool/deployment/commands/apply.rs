@@ -126,6 +126,13 @@ pub(crate) async fn run(
             &format!("compare the new members' ids with those that they have told you: {ids}"),
         );
     }
+    if !deployment.is_member() && origin.is_none() {
+        for reader in deployment.next.beyond(&deployment.applied, Kind::Reader) {
+            deployment
+                .report
+                .note(file::NAME, &format!("lets {reader} read every message: ask whose id that is"));
+        }
+    }
     deployment.overrides.everything = matches.get_flag("overwrite");
     Ok((deployment, origin))
 }

@@ -200,13 +200,24 @@ fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> Strin
     );
     report.step(
         "Try it:",
-        &["zipnet publish --state-dir client-1/state hello", &format!("zipnet tail --descriptor {file}")],
+        &[
+            "zipnet publish --state-dir client-1/state hello",
+            &format!("zipnet tail --descriptor {file} --secret-file client-1/secret"),
+        ],
     );
     report.step(
         "After the first round, give server-1 its bootstrap peers, and run its ./install again:",
         &["zipnet deployment apply . --founded"],
     );
-    report.step(&format!("Give readers {file}, and its fingerprint over another channel."), &[]);
+    let sharing = format!("Give readers {file}, and its fingerprint over another channel.");
+    if deployment.next.descriptor.is_private {
+        report.step(
+            &format!("{sharing} One that is not a member also needs a key:"),
+            &["zipnet deployment add . reader"],
+        );
+    } else {
+        report.step(&sharing, &[]);
+    }
     report.step(
         "Monitor the servers, aggregators and relays at their ZIPNET_METRICS, which has a status page too.",
         &[],

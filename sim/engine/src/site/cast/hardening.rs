@@ -257,14 +257,13 @@ impl Cast {
         self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))
     }
 
-    /// The readers' key. An aggregator also lists the other ones, with the identities that they may get next.
+    /// The readers' key. An aggregator also lists all aggregators, with the identities that they may get next.
     fn listed_readers(&self, node: NodeId) -> BTreeSet<PeerId> {
         let home = self.get(node).home;
         let Some(secret) = self.reader_secret(home) else { return BTreeSet::new() };
         let mut readers = BTreeSet::from([peer_of(&secret)]);
         if self.get(node).role == Role::Aggregator && !self.is_relay(node) {
-            for other in self.of_role(home, Role::Aggregator).filter(|it| *it != node && !self.is_relay(*it))
-            {
+            for other in self.of_role(home, Role::Aggregator).filter(|it| !self.is_relay(*it)) {
                 let next = (1..=SPARE_AGGREGATORS)
                     .map(|more| self.fresh_secret(other, self.get(other).fresh + more));
                 readers.extend(next.map(|secret| peer_of(&secret)).chain([self.peer(other)]));

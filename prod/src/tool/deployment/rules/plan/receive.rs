@@ -112,6 +112,10 @@ pub(crate) fn replace(
     let concerns =
         |change: &Change| if change.concerns_clients() { !holder.is_central } else { !holder.is_member };
     risks.extend(agreement::changes(known, &description).into_iter().filter(concerns).map(Risk::Unconfirmed));
+    let stays_public = description.has_chosen_audience() && !description.descriptor.is_private;
+    if stays_public && !known.has_chosen_audience() && !holder.is_member {
+        risks.push(Risk::StaysPublic);
+    }
     if !holder.is_central {
         risks
             .extend(turnover(&known.descriptor, &description.descriptor).map(|_| Risk::UnconfirmedOperators));

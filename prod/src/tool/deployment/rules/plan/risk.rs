@@ -81,6 +81,8 @@ pub(crate) enum Risk {
     ManyMembers { verb: &'static str, peers: Vec<PeerId>, listed: usize },
     #[error("both copies have changed the archives, and the other lacks {}", redacted(.0))]
     LostArchive(String),
+    #[error("the description decides for all operators that anybody can go on reading the instance")]
+    StaysPublic,
     #[error("a participant floor of 1 gives no anonymity")]
     NoAnonymity,
 
