@@ -133,7 +133,7 @@ class Systemd:
             self.processes[name] = await asyncio.create_subprocess_exec(
                 *TIED_TO_RUNNER,
                 *self.user_command(name),
-                env={"ZIPNET_LISTEN": self.layout.addresses("127.0.0.1:0")},
+                env={"HOME": str(self.layout.path("/root/")), "ZIPNET_LISTEN": self.layout.addresses("127.0.0.1:0")},
                 stdin=DEVNULL,
                 stdout=DEVNULL,
                 stderr=journal,

@@ -144,7 +144,8 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
 
     let expected = matches.get_one("fingerprint");
     let is_known = |it: &KnownMembership| it.folder == memberships::resolved(&path);
-    let is_own = memberships::all(environment).iter().any(is_known);
+    let is_own =
+        memberships::all(environment).iter().any(is_known) || service::is_installed(&path, environment);
     consent::check(&descriptor, source, (&path, is_own), expected)?;
     let period = keep::chosen(&path, period, environment)?;
 

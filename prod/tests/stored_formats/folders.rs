@@ -65,11 +65,11 @@ impl Folders {
 
     pub(super) fn join(&self, descriptor: &str, folder: &str) -> Process {
         let [descriptor, path] = [descriptor, folder].map(|it| self.path(it).display().to_string());
-        self.start_member(folder, &["join", &descriptor, "--state-dir", &path])
+        self.list_membership(folder);
+        self.start(&["join", &descriptor, "--state-dir", &path])
     }
 
-    pub(super) fn start_member(&self, folder: &str, arguments: &[&str]) -> Process {
-        self.list_membership(folder);
+    pub(super) fn start(&self, arguments: &[&str]) -> Process {
         Process::of("zipnet", arguments, &variables([("HOME", self.path("home").to_str().unwrap())]))
     }
 

@@ -91,10 +91,14 @@ fn a_members_service_starts_with_the_whole_conversation() {
     let unit = stored("join.service").replace("/home", folders.path(".").to_str().unwrap());
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=:")).unwrap();
     let words: Vec<_> = command.trim_matches('"').split("\" \"").collect();
+    let units = folders.path("home/.config/systemd/user");
+    let name = format!("zipnet-join-{:.10}.service", folders.requester("frank/member.request"));
+    fs::create_dir_all(&units).unwrap();
+    fs::write(units.join(name), &unit).unwrap();
 
     // The command writes the file anew from what it has loaded, with a line for each entry.
     let before = stored("frank/conversation");
-    let mut joined = folders.start_member("frank", &words[1..]);
+    let mut joined = folders.start(&words[1..]);
     until_fits("a rewritten file", || folders.read("frank/conversation"), |it| !it.starts_with(&before));
     joined.stop();
 

@@ -59,6 +59,12 @@ pub(super) async fn stop(member: PeerId, environment: &BTreeMap<String, String>)
     Ok(())
 }
 
+/// Whether the user has a unit for the member in this folder.
+pub(super) fn is_installed(folder: &Path, environment: &BTreeMap<String, String>) -> bool {
+    let place = super::folder::read_identity(folder).and_then(|(_, member)| place(member, environment));
+    place.is_ok_and(|(units, name)| units.join(format!("{name}.service")).exists())
+}
+
 /// The folder and the name of the member's unit.
 pub(super) fn place(
     member: PeerId,
