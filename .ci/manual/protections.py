@@ -14,6 +14,7 @@ from .hosts import Host
 Protections = dict[str, set[str]]
 
 PEER = re.compile(r"\b[0-9a-f]{64}\b")
+READER = re.compile(r"#zipnet:reader .*")
 ATTESTATION = ("ATTESTATION", "MANIFEST", "RELEASE_KEY", "COLLATERAL", "GATED_CLIENTS", "REQUIRE_COUNTERSIGNATURES")
 
 
@@ -54,7 +55,8 @@ def _of_node(role: str, environment: dict[str, str]) -> Iterator[tuple[str, str]
 
     def peers(name: str) -> str:
         value = setting(name)
-        return " ".join(PEER.findall(Path(value).read_text() if value.startswith("/") else value)) or "unset"
+        text = Path(value).read_text() if value.startswith("/") else value
+        return " ".join(PEER.findall(READER.sub("", text))) or "unset"
 
     yield from _of_descriptor(Path(setting("DESCRIPTOR")), Path(setting("STATE_DIR")))
     yield "attestation", " ".join(map(setting, ATTESTATION))
@@ -73,7 +75,7 @@ def _of_node(role: str, environment: dict[str, str]) -> Iterator[tuple[str, str]
 
 def _of_descriptor(path: Path, state: Path) -> Iterator[tuple[str, str]]:
     descriptor = json.loads(path.read_text())
-    for key in ("attestation", "client_settings", "min_operators", "min_participants", "min_servers"):
+    for key in ("attestation", "client_settings", "min_operators", "min_participants", "min_servers", "private"):
         yield f"descriptor-{key}", str(descriptor.get(key))
     yield "pins", " ".join(_pins(descriptor, state / "statements"))
 
