@@ -201,7 +201,7 @@ impl Config {
 
     /// Sets this node's identity. By default each run draws a fresh one, so it cannot be linked to other runs by its
     /// identity, and has to register again. [`NodeSecret::from_legacy_text`] gives the identity that a text had in
-    /// release d345382. A reader always draws a fresh identity, so it can share a publisher's configuration.
+    /// release d345382. A reader always draws a fresh identity, and uses the secret only as its key to a private instance.
     #[must_use]
     pub fn secret(mut self, secret: NodeSecret) -> Self {
         self.node.secret = Some(Arc::new(secret));

@@ -23,7 +23,7 @@ impl Warning {
     ///
     /// | name | meaning |
     /// |---|---|
-    /// | `config` | a setting is unsafe or doubtful, such as missing pins |
+    /// | `config` | a setting is unsafe or doubtful, such as a short secret |
     /// | `unreachable` | a bootstrap peer cannot be reached, and why |
     /// | `refused` | a connection was refused while `connect` was waiting, a registration while `ready` was, or attestation at any time, and why |
     /// | `stalled` | no round finishes, and why |

@@ -59,9 +59,9 @@ def test_an_unknown_option_is_rejected():
 
 def test_options_add_to_the_environment(monkeypatch):
     monkeypatch.setenv("ZIPNET_INSTANCE", "acme.test")
-    added = zipnet.Config.from_env(secret="short").warnings
+    added = zipnet.Config.from_env(cadence=3).warnings
     assert len(added) == len(zipnet.Config.from_env().warnings) + 1
-    assert any("ZIPNET_SECRET" in it.text for it in added)
+    assert any("ZIPNET_CADENCE" in it.text for it in added)
 
 
 def test_a_position_is_read_as_editors_save_it():

@@ -54,7 +54,7 @@ class Config:
 
     `secret` gives a lasting identity instead of a random one: 64 hexadecimal digits, or a
     passphrase. Stretching a passphrase is slow and releases the GIL, so `asyncio.to_thread`
-    keeps the event loop responsive. A reader ignores it, so it can share a publisher's settings.
+    keeps the event loop responsive. A reader uses it only as its key to a private instance.
     """
 
     def __init__(
@@ -109,7 +109,7 @@ class Config:
 
     @property
     def warnings(self) -> list[Notice]:
-        """The settings that are unsafe for a publisher, such as missing pins."""
+        """The settings that are unsafe for a publisher, such as a short secret."""
         return self._native.warnings()
 
     @property
