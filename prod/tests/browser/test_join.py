@@ -175,7 +175,8 @@ class Join(unittest.TestCase):
         hers, his = self.open(alice.address()), self.open(bob.address())
 
         expect(hers.get_by_role("status")).to_have_text("Waiting to be admitted")
-        expect(hers.locator("#knowledge")).to_contain_text("The last round had 2 participants")
+        expect(hers.locator("#knowledge")).to_contain_text("No confirmed round has arrived")
+        expect(hers.locator("#audience")).to_contain_text("Members, operators and listed readers can read")
         expect(hers.locator("#floor")).to_contain_text("at least 2 participants")
         expect(hers.locator("#notice")).to_contain_text("Send the operators your request")
         self.look(hers, "waiting")
@@ -390,7 +391,7 @@ class Join(unittest.TestCase):
         self.publish(page, "hello from the page")
         expect(page.locator("#entries .text").first).to_have_text("hello from the page")
         local.printed("(hello from the page)")
-        expect(page.locator("#audience")).to_contain_text("Members, operators and listed readers can read")
+        expect(page.locator("#audience")).to_contain_text("Anybody can read")
         self.publish(page, "The\u200b plant\u2060\U000e0041 closes. می\u200cروم")
         expect(page.locator("#removed")).to_contain_text("removed 3 hidden characters")
         local.printed("(The plant closes. می\u200cروم)$")
