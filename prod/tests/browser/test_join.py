@@ -228,6 +228,8 @@ class Join(unittest.TestCase):
 
         # A newcomer gets the messages that only the history still has.
         grace = self.member("grace")
+        shutil.copy(grace.printed(r"^  (\S+\.request)$"), OUT / "grace.request")
+        zipnet("deployment", "add", "group", "client", "--request", "grace.request", "--pending")
         oldest = self.open(grace.address()).locator("#entries .message").last
         expect(oldest).to_contain_text(re.compile("Shall we meet.*before "))
         self.assertEqual(grace.stop(), 0)
@@ -425,7 +427,8 @@ class Join(unittest.TestCase):
         expect(box).to_have_text("")
 
         hours.write_bytes(bytes(1))
-        expect(states).to_contain_text(["Withdrawn", "your computer slept"])
+        # After that hour, the withdrawn message is forgotten.
+        expect(states).to_have_text([re.compile("your computer slept")])
         page.get_by_role("button", name="Edit").last.click()
         expect(box).to_have_text("the figures are wrong")
         page.locator("#send").click()
