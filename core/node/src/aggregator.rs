@@ -444,7 +444,8 @@ impl<W: Observer, C: Checks> Peers<NodeHost<W, C>> for AggregatorDriver<W, C> {
     }
 
     fn listed_nodes(&self, node: &Node<W, C>) -> BTreeSet<PeerId> {
-        let (config, believed) = (&node.config, self.runner.machine.believed());
+        let config = &node.config;
+        let believed = self.runner.machine.believed();
         let described = config.descriptor.iter().flat_map(|descriptor| descriptor.operators.held());
         let mut known = BTreeSet::from_iter(described.flat_map(|it| it.declares.servers.iter().copied()));
         known.extend(config.bootstrap.iter().map(|peer| peer.peer));

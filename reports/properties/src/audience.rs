@@ -69,7 +69,10 @@ impl Audiences {
     /// Whether a node must serve this peer. A reader's key counts only once the node is known to have seen it.
     pub(crate) fn must_serve(&self, sender: &Subject, receiver: PeerId, has_seen_key: bool) -> bool {
         let Some(audience) = self.processes.get(&sender.node).filter(|it| it.is_private) else { return true };
-        let id = self.keys.get(&receiver).filter(|_| has_seen_key).unwrap_or(&receiver);
+        let id = match self.keys.get(&receiver) {
+            Some(key) if has_seen_key => key,
+            _ => &receiver,
+        };
         audience.lists.iter().all(|list| list.contains(id))
             || audience.nodes.contains(id) && !self.left_out.contains(id)
     }

@@ -125,7 +125,7 @@ impl Machines {
         if let Ok((config, _)) = &mut configured {
             let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
             config.tuning = Tuning { rekey_s, ..tuning };
-            if let Some(secret) = self.cast.reader_secret(self.cast.get(node).home).filter(|_| reads) {
+            if reads && let Some(secret) = self.cast.reader_secret(self.cast.get(node).home) {
                 config.reader_key = Some(Arc::new(NodeSecret::from_text(&secret, &config.instance)));
             }
             config.attestation = attestation;

@@ -213,7 +213,9 @@ fn reader_config(descriptor: Descriptor, publication: &Publication<'_>) -> Resul
         |mistakes: Vec<ConfigError>| Vec::from_iter(mistakes.iter().map(ToString::to_string)).join("; ");
 
     let mut variables = BTreeMap::new();
-    if let Some(path) = publication.secret_file.as_ref().filter(|_| descriptor.is_private) {
+    if descriptor.is_private
+        && let Some(path) = &publication.secret_file
+    {
         variables.insert(SECRET_FILE.to_owned(), path.display().to_string());
         read_named_files(Role::Client, &mut variables).map_err(explain)?;
     }

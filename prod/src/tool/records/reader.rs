@@ -135,7 +135,10 @@ pub(super) fn checked_config(
     variables
         .extend(matches.get_one::<String>(SECRET_FILE).map(|path| (SECRET_FILE.to_owned(), path.clone())));
     let plain = config(&variables, matches).map_err(explain)?;
-    let Some(descriptor) = plain.private_descriptor().filter(|_| !is_offline) else { return Ok(plain) };
+    if is_offline {
+        return Ok(plain);
+    }
+    let Some(descriptor) = plain.private_descriptor() else { return Ok(plain) };
 
     let mut folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
     if variables.contains_key(SECRET_FILE) {

@@ -303,7 +303,8 @@ fn an_installation_waits_for_a_retirement_which_waits_for_the_statement() {
 
 #[test]
 fn a_received_reader_is_shown_in_full() {
-    let (world, id) = (founded(), "11".repeat(32));
+    let world = founded();
+    let id = "11".repeat(32);
     world.must(0, &format!("add o0 reader --id {id}"));
     let printed = world.must(1, "apply o1 o0/deployment.toml");
     assert!(printed.contains(&format!("lets {id} read every message")), "{printed}");
