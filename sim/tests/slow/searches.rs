@@ -23,14 +23,15 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
             .1
     };
     let (sound_seeds, failing_seeds) = if is_full_search() { ("50", "5") } else { ("2", "2") };
-    // By itself it ends at `one-leader`, as its canary shows.
-    for line in alone("canaries/known-leader.toml", "known-leader", sound_seeds) {
-        assert_ne!(verdict(&line), "violated", "{line}");
-        assert!(line["counts"]["rounds_finalized"].as_u64().unwrap() > 0, "{line}");
+    // These canaries violate only other properties. A false promise reveals nothing, because no message is sealed twice.
+    for defect in ["known-leader", "promise-kept"] {
+        for line in alone(&format!("canaries/{defect}.toml"), defect, sound_seeds) {
+            assert_ne!(verdict(&line), "violated", "{line}");
+            assert!(line["counts"]["rounds_finalized"].as_u64().unwrap() > 0, "{line}");
+        }
     }
     for (name, defect) in [
         ("canaries/pad-ends.toml", "pad-ends"),
-        ("canaries/promise-kept.toml", "promise-kept"),
         ("misuse/13-participant-taken-back.toml", "promise-kept"),
     ] {
         let found = alone(name, defect, failing_seeds);

@@ -69,7 +69,7 @@ fn only_members_and_listed_readers_get_messages() {
 
     // One operator signs a statement alone, so that lists nobody.
     folder.ok(&format!(
-        "descriptor sign --key ./offline/operator-1.key --servers {former_member} --to ./claim"
+        "descriptor sign --key ./offline/operator-1.key --servers {former_member}@127.0.0.1:1 --to ./claim"
     ));
     folder.ok("descriptor publish ./claim --descriptor ./descriptor.json --force");
     let refused = until_fits(
