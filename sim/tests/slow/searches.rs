@@ -30,10 +30,9 @@ fn what_a_leader_without_a_vote_does_to_the_log_costs_nobody_his_anonymity() {
             assert!(line["counts"]["rounds_finalized"].as_u64().unwrap() > 0, "{line}");
         }
     }
-    for (name, defect) in [
-        ("canaries/pad-ends.toml", "pad-ends"),
-        ("misuse/13-participant-taken-back.toml", "promise-kept"),
-    ] {
+    for (name, defect) in
+        [("canaries/pad-ends.toml", "pad-ends"), ("misuse/13-participant-taken-back.toml", "promise-kept")]
+    {
         let found = alone(name, defect, failing_seeds);
         let by_algebra = |line: &Value| verdict(line) == "violated" && property(line) == "anonymity";
         assert!(found.iter().any(by_algebra), "{defect}: {found:?}");

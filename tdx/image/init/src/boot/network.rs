@@ -56,8 +56,8 @@ async fn apply(handle: &Handle, description: &Description) -> Result<(), String>
     }
     for gateway in &description.gateways {
         let route = match gateway {
-            IpAddr::V4(gateway) => RouteMessageBuilder::<Ipv4Addr>::new().gateway(*gateway).build(),
-            IpAddr::V6(gateway) => RouteMessageBuilder::<Ipv6Addr>::new().gateway(*gateway).build(),
+            IpAddr::V4(gateway) => RouteMessageBuilder::<Ipv4Addr>::new_static().gateway(*gateway).build(),
+            IpAddr::V6(gateway) => RouteMessageBuilder::<Ipv6Addr>::new_static().gateway(*gateway).build(),
         };
         let added = handle.route().add(route).execute().await;
         added.map_err(|reason| format!("set the gateway {gateway}: {reason}"))?;
