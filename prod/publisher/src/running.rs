@@ -111,9 +111,8 @@ impl Running {
         consumer: Arc<dyn Consumer>,
         warn: Warn,
     ) -> Self {
-        let (Some(descriptor), Part::Reader(part)) = (&config.descriptor, &config.part) else {
-            unreachable!("only a reader of a private instance looks for a client")
-        };
+        let descriptor = config.descriptor.as_ref().expect("a private instance has a descriptor");
+        let Part::Reader(part) = &config.part else { unreachable!("only a reader looks for a client") };
         let warn = move |text| warn.tell(&Warning::new("stalled", text));
         let (handle, task) = client.read(descriptor, part, consumer, warn);
         Self { handle, refusals: Arc::new(Refusals::new(config)), task: Some(task) }

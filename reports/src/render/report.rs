@@ -446,7 +446,7 @@ fn page(title: &str, body: &Html, script: Option<&str>) -> String {
             }
         }
     };
-    // Html is escaped, but control characters and changes of direction would still act.
+    // Markup is escaped, but control characters and changes of direction would still act.
     page.into_string().split('\n').map(printable).collect::<Vec<_>>().join("\n")
 }
 

@@ -3,14 +3,13 @@
 
 use core::time::Duration;
 use std::collections::BTreeMap;
-use std::fs::{self, OpenOptions};
-use std::io::{self, Write as _};
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::variable::TEST_SWITCH;
+use zipnet_input::Replacement;
 
 use super::process::Process;
 use super::tail::Tail;
@@ -68,13 +67,7 @@ impl Reader {
     pub(super) fn give_key(&mut self, secret: &str) -> io::Result<()> {
         let path = self.state.with_extension("secret");
         fs::create_dir_all(path.parent().unwrap_or(&path))?;
-        OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&path)?
-            .write_all(secret.as_bytes())?;
+        Replacement::of(&path).private().write(secret.as_bytes())?;
         self.key = Some(path);
         Ok(())
     }

@@ -231,11 +231,15 @@ impl Description {
         Ok(self.descriptor.client_settings.add_round_period(&self.settings)?)
     }
 
+    /// Whether it is private or lists a reader, which only the newest format can say.
+    fn restricts_reading(&self) -> bool {
+        self.descriptor.is_private || self.of_kind(Kind::Reader).next().is_some()
+    }
+
     /// Completes an edit or a merge of `applied`.
     pub(crate) fn settle(&mut self, applied: &Self) -> Result<(), Error> {
         // The file then has the newest format, in which the descriptor has the period.
-        let is_newest = self.descriptor.is_private || self.of_kind(Kind::Reader).next().is_some();
-        if is_newest || self.settings.get(ROUND_PERIOD) != applied.settings.get(ROUND_PERIOD) {
+        if self.restricts_reading() || self.settings.get(ROUND_PERIOD) != applied.settings.get(ROUND_PERIOD) {
             self.publish_period()?;
         }
         self.follow_statements()?;

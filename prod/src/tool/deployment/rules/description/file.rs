@@ -183,9 +183,7 @@ impl Description {
         };
         // Release 0.1.2 reads only format 1.
         let is_plain = self.pending.is_empty() && self.descriptor.client_settings.is_empty();
-        let is_newest = self.descriptor.client_settings.round_period().is_some()
-            || self.descriptor.is_private
-            || self.of_kind(Kind::Reader).next().is_some();
+        let is_newest = self.descriptor.client_settings.round_period().is_some() || self.restricts_reading();
         let mut parts = vec![
             format!(
                 "{HEADING}schema = {}",
