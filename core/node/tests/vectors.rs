@@ -218,7 +218,6 @@ fn vectors() -> Value {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "whoever runs the test should know what it did not do")]
 #[expect(
     clippy::disallowed_methods,
     reason = "the vectors are a file of the source, and UPDATE is for whoever writes it"
@@ -234,12 +233,7 @@ fn links() {
     assert!(kept == text, "links.json does not hold what is computed; UPDATE=1 rewrites it");
     let reference = directory("protocol").join("../reference/zipnet_messages.py");
     let run = Command::new("python3").arg("-B").arg(reference).arg("links").arg(&path).output();
-    match run {
-        Err(reason) if std::env::var_os("CI").is_some() => panic!("python3 cannot be run: {reason}"),
-        Err(reason) => eprintln!("python3 cannot be run ({reason}): the reference was not consulted"),
-        Ok(output) => {
-            let said = String::from_utf8_lossy(&output.stderr);
-            assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stdout));
-        }
-    }
+    let output = run.expect("the tests need python3");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stdout));
 }

@@ -92,7 +92,6 @@ fn what_is_wrong_with_an_image_is_said() {
 }
 
 #[test]
-#[expect(clippy::print_stderr, reason = "whoever runs the test should know what it did not do")]
 #[expect(clippy::disallowed_methods, reason = "the reference reads a file")]
 fn the_python_reference_measures_the_same() {
     let image = image(&sections());
@@ -100,16 +99,12 @@ fn the_python_reference_measures_the_same() {
     let file = folder.join("firmware.fd");
     std::fs::write(&file, &image).unwrap();
     let reference = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/reference/mr_td.py");
-    match Command::new("python3").arg("-B").arg(reference).arg(&file).output() {
-        Err(reason) => eprintln!("python3 cannot be run ({reason}): the reference was not consulted"),
-        Ok(output) => {
-            assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-            let firmware = Firmware::read(&image).unwrap();
-            let expected: String = Order::ALL
-                .iter()
-                .map(|order| format!("{} {}\n", order.name(), firmware.mr_td(*order)))
-                .collect();
-            assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
-        }
-    }
+    let run = Command::new("python3").arg("-B").arg(reference).arg(&file).output();
+    let output = run.expect("the tests need python3");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+
+    let firmware = Firmware::read(&image).unwrap();
+    let expected: String =
+        Order::ALL.iter().map(|order| format!("{} {}\n", order.name(), firmware.mr_td(*order))).collect();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), expected);
 }
