@@ -22,8 +22,8 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 
 use crate::support::{
-    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, command, cpu_turn, run, secret_of,
-    send_signal, server_variables, time_without_stalls, until, variables,
+    COMMITTEE_SECRET, Instance, Line, NAME, Node, Process, binary, command, cpu_turn, leave_out, run,
+    secret_of, send_signal, server_variables, time_without_stalls, until, variables,
 };
 
 /// The command as the operators' guide gives it.
@@ -565,18 +565,21 @@ fn state_that_can_not_be_used_ends_with_65_and_with_what_to_do() {
 struct Mount(PathBuf);
 
 impl Mount {
-    /// `None`, with the reason printed, where that is not possible.
+    /// Reports the test as left out where mounting is not possible.
     fn tmpfs(at: &Path, options: &str) -> Option<Self> {
-        fs::create_dir_all(at).expect("the parent is a temporary folder");
-        let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(at).output();
+        Self::try_tmpfs(at, options).inspect_err(|reason| leave_out(reason)).ok()
+    }
+
+    fn try_tmpfs(at: &Path, options: &str) -> Result<Self, String> {
+        let mounted = fs::create_dir_all(at).and_then(|()| {
+            Command::new("mount").args(["-t", "tmpfs", "-o", options, "tmpfs"]).arg(at).output()
+        });
         let why = match mounted {
-            Ok(output) if output.status.success() => return Some(Self(at.to_owned())),
+            Ok(output) if output.status.success() => return Ok(Self(at.to_owned())),
             Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(reason) => reason.to_string(),
         };
-        let text = format!("left out, because mounting needs rights that this user lacks: {why}\n");
-        drop(std::io::Write::write_all(&mut std::io::stderr(), text.as_bytes()));
-        None
+        Err(format!("this user cannot mount a file system: {why}"))
     }
 }
 
@@ -590,11 +593,12 @@ impl Drop for Mount {
 fn a_folder_that_can_not_be_written_is_named() {
     let scratch = tempfile::tempdir().unwrap();
     let folder = scratch.path().join("read-only");
-    let mount = Mount::tmpfs(&folder, "ro");
-    if mount.is_none() {
+    let mount = Mount::try_tmpfs(&folder, "ro");
+    if let Err(reason) = &mount {
         // Without the right to mount, permissions make the folder read-only, except for root in a container.
         fs::set_permissions(&folder, fs::Permissions::from_mode(0o500)).unwrap();
         if fs::write(folder.join("probe"), "").is_ok() {
+            leave_out(reason);
             return;
         }
     }

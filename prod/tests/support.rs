@@ -4,11 +4,13 @@
 pub(crate) mod attacker;
 pub(crate) mod disk;
 pub(crate) mod kernel;
+mod left_out;
 mod machine;
 mod processes;
 mod publishing;
 pub(crate) mod world;
 
+pub(crate) use left_out::leave_out;
 pub(crate) use machine::*;
 pub(crate) use processes::*;
 pub(crate) use publishing::*;

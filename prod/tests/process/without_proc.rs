@@ -1,10 +1,9 @@
 //! Nodes on a system that has no `/proc`, such as macOS.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::process::Command;
 
-use crate::support::{Process, binary, server_variables};
+use crate::support::{Process, binary, leave_out, server_variables};
 
 const HIDE_PROC: &str = r#"mount -t tmpfs empty /proc && exec "$@""#;
 
@@ -35,14 +34,12 @@ fn a_path_that_is_too_long_for_the_socket_is_named() {
 struct Namespace(&'static [&'static str]);
 
 impl Namespace {
-    /// `None`, with a note printed, where that is not possible.
+    /// Reports the test as left out where that is not possible.
     fn find() -> Option<Self> {
         let works = |it: &Self| it.command("true").output().is_ok_and(|output| output.status.success());
         let found = [Self(&["--mount"]), Self(&["--mount", "--map-root-user"])].into_iter().find(works);
         if found.is_none() {
-            drop(
-                std::io::stderr().write_all(b"left out, because this user cannot hide /proc with unshare\n"),
-            );
+            leave_out("this user cannot hide /proc with unshare");
         }
         found
     }

@@ -17,7 +17,7 @@ use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Record;
 use zipnet_transport::archive::{Source, Writer};
 
-use crate::support::{NAME, Process, reserved_address, secret_of, until, variables};
+use crate::support::{NAME, Process, leave_out, reserved_address, secret_of, until, variables};
 
 /// The keys of a test instance's servers, in the order of a roster.
 fn keys() -> Vec<Identity> {
@@ -67,7 +67,7 @@ pub(super) fn write_archive(folder: &Path, rounds: impl Iterator<Item = u64> + C
 pub(super) fn nginx(folder: &Path, directives: &str) -> Option<(Process, SocketAddr)> {
     let program = ["/usr/sbin/nginx", "/usr/bin/nginx"].into_iter().find(|path| Path::new(path).exists());
     let Some(program) = program else {
-        assert!(std::env::var_os("ZIPNET_NEEDS_NGINX").is_none(), "nginx is not installed");
+        leave_out("install nginx");
         return None;
     };
     let address = reserved_address();

@@ -8,6 +8,9 @@ use zipnet_link::connection::route::{Route, TcpLimits};
 
 use super::*;
 
+#[path = "../../../tests/support/left_out.rs"]
+mod left_out;
+
 fn identity(number: u8) -> Identity {
     Identity::from_secret(&NodeSecret::from_bytes([number; 32]))
 }
@@ -85,6 +88,8 @@ async fn the_default_socket_dials_both_families_and_an_ipv4_socket_names_the_set
     if UdpSocket::bind("[::1]:0").is_ok() {
         let v6 = link_at(3, "[::1]:0");
         assert_eq!(connect(&both, vec![v6.local_address().unwrap()], &[]).await, Ok(peer(3)));
+    } else {
+        left_out::leave_out("this machine has no IPv6 on loopback");
     }
 }
 
@@ -211,6 +216,8 @@ async fn a_wildcard_port_leaves_loopback_to_the_metrics() {
         let _ipv6 =
             listener::bind_tcp((Ipv6Addr::UNSPECIFIED, port).into(), Some(&metrics)).unwrap().unwrap();
         TcpStream::connect(("::1", port)).await.unwrap();
+    } else {
+        left_out::leave_out("this machine has no IPv6 on loopback");
     }
 }
 
