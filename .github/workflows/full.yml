@@ -15,10 +15,11 @@ jobs:
   full:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
-    # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill.
+    # Some stages need root and Debian's packages. `--init` reaps the nodes that tests kill. Other tests mount file
+    # systems, create namespaces, or use IPv6 on loopback.
     container:
       image: rust:1-bookworm
-      options: --init
+      options: --init --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
     env:
       CHECK_ADVISORIES: "1"
       # The next job has this stage.

@@ -31,6 +31,8 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: rustup toolchain install
+      # For the tests of web hosting.
+      - run: apt-get update && apt-get install --yes --no-install-recommends nginx-light
       - uses: actions/cache/restore@v6
         id: memory
         with:
