@@ -2,6 +2,9 @@
 #
 # Round keys must not reach a disk. `prlimit` forbids core dumps, and a container gets no swap if its memory request equals
 # its limit.
+#
+# Servers and the aggregator listen on port 4100 for UDP and TCP. Only the NetworkPolicy says so, because `kubectl apply`
+# merges the ports of a Service or a container by their number, and would lose one of the two. Neither list restricts traffic.
 apiVersion: v1
 kind: Service
 metadata:
@@ -13,8 +16,6 @@ spec:
   selector:
     app.kubernetes.io/name: zipnet
   ports:
-    - { name: quic, port: 4100, protocol: UDP }
-    - { name: tunnel, port: 4100, protocol: TCP }
     - { name: metrics, port: 9100, protocol: TCP }
 ---
 apiVersion: networking.k8s.io/v1
@@ -85,8 +86,6 @@ spec:
             - { name: ZIPNET_SECRET_FILE, value: /run/secrets/node }
             - { name: ZIPNET_COMMITTEE_SECRET_FILE, value: /run/secrets/committee }
           ports:
-            - { name: quic, containerPort: 4100, protocol: UDP }
-            - { name: tunnel, containerPort: 4100, protocol: TCP }
             - { name: metrics, containerPort: 9100 }
           # No probe uses /readyz. It describes the whole instance, so one stopped server would fail it on all pods, and a
           # rolling update could never finish.
@@ -144,8 +143,6 @@ spec:
             - { name: ZIPNET_METRICS, value: "[::]:9100" }
             - { name: ZIPNET_SECRET_FILE, value: /run/secrets/node }
           ports:
-            - { name: quic, containerPort: 4100, protocol: UDP }
-            - { name: tunnel, containerPort: 4100, protocol: TCP }
             - { name: metrics, containerPort: 9100 }
           startupProbe: { httpGet: { path: /livez, port: metrics }, periodSeconds: 2, failureThreshold: 60 }
           livenessProbe: { httpGet: { path: /livez, port: metrics }, timeoutSeconds: 5 }
