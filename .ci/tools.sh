@@ -5,14 +5,31 @@ python_tools=target/tools/python-lint
 # Set by `--strict`. It is an argument, because sudo or a container can drop a variable without notice.
 is_strict=false
 
-# need_packages PACKAGE...: installs those Debian packages, unless all are installed.
-need_packages() {
-  local as_root=()
+# need_packages PACKAGE...: installs those Debian packages, unless all are installed. It starts no service.
+need_packages() (
+  local as_root=() daemons=() daemon policy=/usr/sbin/policy-rc.d
   if dpkg --status "$@" >/dev/null 2>&1; then return; fi
   if [ "$(id -u)" -ne 0 ]; then as_root=(sudo); fi
+
+  # Debian starts the service of a new package, unless this program forbids it. Tor's would join the public network.
+  if [ ! -e "$policy" ]; then
+    trap '"${as_root[@]}" rm -f "$policy"' EXIT
+    printf '#!/bin/sh\nexit 101\n' | "${as_root[@]}" tee "$policy" >/dev/null
+    "${as_root[@]}" chmod 755 "$policy"
+  fi
+  for daemon in squid tor; do
+    if [[ " $* " == *" $daemon "* ]] && ! dpkg --status "$daemon" >/dev/null 2>&1; then daemons+=("$daemon"); fi
+  done
+
   "${as_root[@]}" apt-get -qq update
   "${as_root[@]}" env DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends --no-upgrade "$@"
-}
+
+  # They would start at the next boot, and the machine's own policy may have let them start already.
+  for daemon in "${daemons[@]}"; do
+    "${as_root[@]}" update-rc.d "$daemon" disable
+    "${as_root[@]}" invoke-rc.d --quiet "$daemon" stop
+  done
+)
 
 # may_leave_out NAME: whether that stage or part passes although it has left a check out.
 may_leave_out() { ! "$is_strict" || [[ " ${MAY_LEAVE_OUT:-} " == *" $1 "* ]]; }
