@@ -10,7 +10,7 @@ use futures_channel::oneshot;
 use futures_util::StreamExt as _;
 use tokio::task::JoinHandle;
 use zipnet_core::checks::Strict;
-use zipnet_core::machine::{Effect, Input, Outbox};
+use zipnet_core::machine::{Effect, Input};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::{PeerId, Role};
@@ -19,6 +19,7 @@ use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::connection::download::Chunk;
 use zipnet_link::connection::frame::Frame;
 use zipnet_link::control::{Consumer, Control, Controls, Downloaded, Exit, Handle, control};
+use zipnet_link::drivers::feeder::Feeder;
 use zipnet_link::endpoint::RESEND;
 
 use super::{Packet, Packets, SOCKET};
@@ -70,10 +71,9 @@ impl RunningClient {
         let mut session = Session {
             folder: self.folder,
             client: Some(self.packets),
-            machine: Reader::new(settings, Strict),
+            reader: Feeder::new(Reader::new(settings, Strict), consumer),
             operators: descriptor.operators.clone(),
             local_pins: part.pins.clone(),
-            consumer,
             clock: Clock::start(),
             downloads: BTreeMap::new(),
             last_request: 0,
@@ -92,10 +92,9 @@ struct Session {
     folder: PathBuf,
     /// `None` while the client does not run.
     client: Option<Packets>,
-    machine: Reader<Strict>,
+    reader: Feeder<Strict>,
     operators: Operators,
     local_pins: BTreeSet<PeerId>,
-    consumer: Arc<dyn Consumer>,
     clock: Clock,
     /// The unanswered requests by their numbers, each with the time at which it was sent.
     downloads: BTreeMap<u32, (oneshot::Sender<Downloaded>, Instant)>,
@@ -108,10 +107,10 @@ struct Session {
 impl Session {
     async fn run(&mut self, mut controls: Controls) {
         let mut requests = controls.requests();
-        self.follow_statements();
+        self.follow_statements().await;
         self.step(Input::Linked { peer: CLIENT, role: Role::Aggregator }).await;
         loop {
-            let pause = self.machine.deadline().at.since(self.clock.now()).min(RETRY);
+            let pause = self.reader.machine.deadline().at.since(self.clock.now()).min(RETRY);
             let packet = async { Some(self.client.as_mut()?.receive().await) };
             tokio::select! {
                 Some(packet) = packet => match packet {
@@ -138,7 +137,7 @@ impl Session {
                 self.heard_at = Some(Instant::now());
                 self.step(Input::Received { from: CLIENT, bytes }).await;
             }
-            Packet::Frame(Frame::Statement(statement)) => self.adopt(*statement),
+            Packet::Frame(Frame::Statement(statement)) => self.adopt(*statement).await,
             Packet::Frame(_) => {}
             Packet::Chunk(request, chunk) => {
                 if let Some((reply, sent)) = self.downloads.remove(&request) {
@@ -148,15 +147,16 @@ impl Session {
         }
     }
 
-    fn adopt(&mut self, statement: Statement) {
+    async fn adopt(&mut self, statement: Statement) {
         if self.operators.merge(statement, &Strict) == Ok(true) {
-            self.follow_statements();
+            self.follow_statements().await;
         }
     }
 
-    fn follow_statements(&mut self) {
-        self.machine.set_pins(self.operators.pins(&self.local_pins));
-        self.consumer.statements(&self.operators, &[]);
+    async fn follow_statements(&mut self) {
+        let pins = self.operators.pins(&self.local_pins);
+        self.reader.follow_statements(self.clock.now(), &self.operators, pins, None);
+        self.send_requests().await;
     }
 
     async fn disconnected(&mut self) {
@@ -188,17 +188,14 @@ impl Session {
     }
 
     async fn step(&mut self, input: Input) {
-        for (log, round, digest) in self.consumer.take_positions() {
-            self.machine.resume_after(log, round, digest);
-        }
-        let mut effects = Outbox::new();
-        self.machine.handle(self.clock.now(), input, &mut effects);
-        self.consumer.lacks(self.machine.lacking());
-        while let Some(effect) = effects.pop() {
-            match effect {
-                Effect::Report(report) => self.consumer.report(&report),
-                Effect::Send { bytes, .. } => self.send(Packet::Message(Bytes::from_owner(bytes))).await,
-                _ => {}
+        self.reader.handle(self.clock.now(), input, None);
+        self.send_requests().await;
+    }
+
+    async fn send_requests(&mut self) {
+        while let Some(request) = self.reader.next_request() {
+            if let Effect::Send { bytes, .. } = request {
+                self.send(Packet::Message(Bytes::from_owner(bytes))).await;
             }
         }
     }

@@ -7,16 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::{Effect, Input, Outbox};
+use zipnet_core::machine::{Effect, Input};
 use zipnet_core::reader::{self, Reader};
 use zipnet_core::signatures::descriptor::{Operators, Pins};
-use zipnet_core::step::{self, Step};
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 
 use crate::config::ClientPart;
 use crate::control::Consumer;
+use crate::drivers::feeder::Feeder;
 use crate::endpoint::RESEND;
 use crate::host::Host;
 
@@ -24,11 +25,7 @@ use crate::host::Host;
 const SERVER_KEPT: Duration = Duration::from_secs(30);
 
 pub(super) struct Reading<H: Host> {
-    reader: Reader<H::Checks>,
-    consumer: Arc<dyn Consumer>,
-    outbox: Outbox,
-    /// The requests that have not been sent yet.
-    requests: Vec<Effect>,
+    reader: Feeder<H::Checks>,
     /// What the reader was last told to expect.
     expected: Option<(LogId, Round)>,
     /// Until when it wants a link with a server, as of the last housekeeping.
@@ -48,18 +45,11 @@ impl<H: Host> Reading<H> {
         host.follow(Step::Shared(&Step::Reader(&settings)));
         let mut reader = Reader::new(settings, host.checks().clone());
         reader.share_links();
-        Self {
-            reader,
-            consumer,
-            outbox: Outbox::new(),
-            requests: Vec::new(),
-            expected: None,
-            server_until: None,
-        }
+        Self { reader: Feeder::new(reader, consumer), expected: None, server_until: None }
     }
 
     pub(super) fn deadline(&self) -> Time {
-        self.reader.deadline().at
+        self.reader.machine.deadline().at
     }
 
     /// Takes an input that the client has handled. `finalized` is the last round with a record, as far as the client knows.
@@ -73,51 +63,24 @@ impl<H: Host> Reading<H> {
         };
         if let Some((log, round)) = news {
             host.follow(Step::Shared(&Step::Expects(log, round)));
-            self.reader.expect(log, round);
+            self.reader.machine.expect(log, round);
             self.expected = news;
         }
-        self.handle(host, input);
-    }
-
-    fn handle(&mut self, host: &H, input: Input) {
-        for (log, round, digest) in self.consumer.take_positions() {
-            host.follow(Step::Shared(&Step::Resumed(log, round, digest)));
-            self.reader.resume_after(log, round, digest);
-        }
-        let (now, copy) = (host.now(), H::FOLLOWS.then(|| step::Input::Common(input.clone())));
-        self.reader.handle(now, input, &mut self.outbox);
-        if let Some(input) = &copy {
-            host.follow(Step::Shared(&Step::Took {
-                now,
-                input,
-                effects: &self.outbox,
-                wakes: self.deadline(),
-            }));
-        }
-        self.consumer.lacks(self.reader.lacking());
-        while let Some(effect) = self.outbox.pop() {
-            match effect {
-                Effect::Report(report) => self.consumer.report(&report),
-                request => self.requests.insert(0, request),
-            }
-        }
+        self.reader.handle(host.now(), input, H::FOLLOWS.then_some(&follower(host)));
     }
 
     pub(super) fn next_request(&mut self) -> Option<Effect> {
-        self.requests.pop()
+        self.reader.next_request()
     }
 
     pub(super) fn statements_changed(&mut self, host: &H, operators: &Operators, pins: Pins) {
-        host.follow(Step::Shared(&Step::Pinned(&pins)));
-        self.reader.set_pins(pins);
-        self.consumer.statements(operators, &[]);
-        self.handle(host, Input::Tick);
+        self.reader.follow_statements(host.now(), operators, pins, H::FOLLOWS.then_some(&follower(host)));
     }
 
     /// Decides whether a server is wanted.
     pub(super) fn review(&mut self, now: Time) {
         self.server_until.take_if(|until| *until <= now);
-        if self.reader.needs_server() {
+        if self.reader.machine.needs_server() {
             self.server_until = Some(now.after(SERVER_KEPT));
         }
     }
@@ -128,6 +91,10 @@ impl<H: Host> Reading<H> {
 
     /// Whether [`Self::review`] has nothing to do.
     pub(super) fn is_quiet(&self) -> bool {
-        !self.wants_server() && !self.reader.needs_server()
+        !self.wants_server() && !self.reader.machine.needs_server()
     }
+}
+
+fn follower(host: &impl Host) -> impl Fn(&Step<'_>) {
+    |step| host.follow(Step::Shared(step))
 }
