@@ -14,7 +14,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use super::{Endpoint, Entry};
 use crate::connection::admit::ConnectionId;
 use crate::connection::credential::Credential;
-use crate::connection::frame::Frame;
+use crate::connection::frame::{Frame, Stage};
 use crate::connection::transport::Connection;
 use crate::endpoint::driver::Driver;
 use crate::host::{Conn, Host};
@@ -72,8 +72,11 @@ impl<H: Host> Endpoint<H> {
 
         if entry.access.key.is_none() {
             self.rejected("credential", "malformed", peer);
-        } else if self.links.is_linked(&peer) {
-            self.review_access(driver);
+        } else if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Linked)
+            && self.checks_access()
+        {
+            let is_listed = self.is_listed(entry, &LazyCell::new(|| self.listed_nodes(driver)));
+            self.set_access(driver, id, is_listed);
         }
     }
 
@@ -92,24 +95,28 @@ impl<H: Host> Endpoint<H> {
         if !self.checks_access() {
             return;
         }
-        let now = self.host.now();
         let nodes = LazyCell::new(|| self.listed_nodes(driver));
         let decisions = self.links.linked_entries().map(|link| (link.id, self.is_listed(link.entry, &nodes)));
-
         for (id, is_listed) in Vec::from_iter(decisions) {
-            let Some(entry) = self.links.get_mut(id) else { continue };
-            let peer = entry.peer;
-            let is_newly_served = is_listed && !entry.access.is_served;
-            let is_due = entry.role() == Some(Role::Client) && now.since(entry.opened) >= CREDENTIAL_WAIT;
-            let was_told = entry.access.is_told;
-            entry.access.is_served = is_listed;
-            entry.access.is_told = !is_listed && is_due;
+            self.set_access(driver, id, is_listed);
+        }
+    }
 
-            if entry.access.is_told && !was_told {
-                self.links.send(id, &Frame::Unlisted);
-            } else if is_newly_served {
-                driver.served(self, peer);
-            }
+    /// Begins or ends serving a link.
+    fn set_access(&mut self, driver: &dyn Driver<H>, id: ConnectionId, is_listed: bool) {
+        let Some(entry) = self.links.get_mut(id) else { return };
+        let peer = entry.peer;
+        let is_newly_served = is_listed && !entry.access.is_served;
+        let is_due =
+            entry.role() == Some(Role::Client) && self.host.now().since(entry.opened) >= CREDENTIAL_WAIT;
+        let was_told = entry.access.is_told;
+        entry.access.is_served = is_listed;
+        entry.access.is_told = !is_listed && is_due;
+
+        if entry.access.is_told && !was_told {
+            self.links.send(id, &Frame::Unlisted);
+        } else if is_newly_served {
+            driver.served(self, peer);
         }
     }
 
