@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from .traffic import POLL_SECONDS
 
 # The port of ZIPNET_METRICS in the pages.
-PORT = 4100
+PORT = 10443
 # At least three default round periods. Polls are counted instead of seconds, because a busy machine delays them too.
 PAUSE_POLLS_MAX = 9
 # Three of the start page's periods, for runs that do not shorten them.

@@ -112,7 +112,7 @@ class Join(unittest.TestCase):
         variables = {"ZIPNET_LISTEN": f"{HOST}:0"} if "client" in name else faster[name.split("-")[0]]
         if "client" not in name:
             port = 4104 if "aggregator" in name else 4100 + int(name[-1])
-            variables |= {"ZIPNET_LISTEN": f"{HOST}:{port}", "ZIPNET_METRICS": f"{HOST}:{port}"}
+            variables |= {"ZIPNET_LISTEN": f"{HOST}:{port}", "ZIPNET_METRICS": f"{HOST}:0"}
         return Program(self, name, command, OUT / "group" / name, **variables)
 
     def member(self, name: str, *more: str, **variables: str) -> Program:

@@ -19,7 +19,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::{Report, progress};
 use super::statements;
-use super::upgrade::upgrade;
+use super::upgrade::read_upgraded;
 use super::writes::Files;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::adopt;
@@ -77,8 +77,7 @@ impl Deployment {
 
     /// Reads a folder. The next description has the edits since the last command.
     pub(crate) fn open(mut files: Files) -> Result<Self, CliError> {
-        upgrade(&mut files)?;
-        let folders = read_folders(&files)?;
+        let folders = read_upgraded(&mut files)?;
         let parse = |name: &str, text: &Option<String>| {
             let parsed = text.as_deref().map(Description::parse).transpose();
             parsed.map_err(|reason| files.unreadable(Path::new(name), reason))

@@ -1,27 +1,46 @@
 //! Brings a deployment folder from any earlier release to the current version, in memory.
 //!
-//! In version 1, a member's name may end like the file of its request. A folder without a description needs no upgrade,
-//! because a missing description is always imported from the nodes' files.
+//! In version 1, a member's name may end like the file of its request, and a node's metrics have the port of its links. A
+//! missing description needs no upgrade, because it is always imported from the nodes' files.
 
 use std::path::Path;
 
 use zipnet_facts::formats::DEPLOYMENT_FOLDER;
+use zipnet_facts::variable::{LISTEN, METRICS};
 
+use super::folder::read_folders;
 use super::node_folder::MEMBER_NAMES;
 use super::writes::{Files, Mode};
 use crate::error::CliError;
+use crate::tool::deployment::rules::env_file::EnvFile;
+use crate::tool::deployment::rules::local::NodeFolder;
+use crate::tool::deployment::rules::node::{port, with_metrics_port};
 use crate::tool::folder_version;
 
-/// Does nothing for a current folder, and fails for one of a later release.
-pub(crate) fn upgrade(files: &mut Files) -> Result<(), CliError> {
+/// Reads the nodes' folders, whose next settings are those of the current version. Fails for a folder of a later release.
+pub(crate) fn read_upgraded(files: &mut Files) -> Result<Vec<NodeFolder>, CliError> {
     if !folder_version::is_outdated(DEPLOYMENT_FOLDER, files.root())? {
-        return Ok(());
+        return read_folders(files);
     }
     if let Some(names) = files.text(Path::new(MEMBER_NAMES))?.filter(|it| it.contains(".request")) {
         let lines = names.lines().map(|line| format!("{}\n", line.trim_end().trim_end_matches(".request")));
         files.write(MEMBER_NAMES, String::from_iter(lines), Mode::Secret);
     }
-    Ok(())
+
+    let mut folders = read_folders(files)?;
+    for folder in folders.iter_mut().filter(|folder| !folder.is_removed) {
+        move_metrics(&mut folder.next.settings);
+    }
+    Ok(folders)
+}
+
+fn move_metrics(settings: &mut EnvFile) {
+    if let (Some(listen), Some(metrics)) = (settings.get(LISTEN), settings.get(METRICS))
+        && port(listen) == port(metrics)
+        && port(listen) != "0"
+    {
+        settings.set(METRICS, &with_metrics_port(metrics));
+    }
 }
 
 /// Gives the folder the current version. Call it for a new or upgraded folder that is about to be saved.

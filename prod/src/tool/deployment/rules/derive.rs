@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
-    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, HISTORY_DAYS, INSTANCE, MIN_PARTICIPANTS, Policy,
-    RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SEND_DELAY, SERVERS,
+    ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, HISTORY_DAYS, INSTANCE, LISTEN, MIN_PARTICIPANTS,
+    Policy, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SEND_DELAY, SERVERS,
 };
 use zipnet_link::config::{parse_duration, tuning};
 use zipnet_node::config::{PARAMETER_VARIABLES, PeerAddress, parse_peer_addresses};
@@ -53,10 +53,10 @@ fn relocate(node: &mut Configuration, old: &str, new: &str) {
         let own = node.settings.get(variable).unwrap_or_default();
         if own == former {
             node.settings.set(variable, &wanted);
-        } else if own == old && new.parse::<SocketAddr>().is_ok() {
+        } else if own == old && variable == LISTEN && new.parse::<SocketAddr>().is_ok() {
             node.settings.set(variable, new);
-        } else if let Some(host) = own.strip_suffix(&format!(":{}", port(old))) {
-            node.settings.set(variable, &format!("{host}:{}", port(new)));
+        } else if let Some(host) = own.strip_suffix(&format!(":{}", port(&former))) {
+            node.settings.set(variable, &format!("{host}:{}", port(&wanted)));
         }
     }
 }

@@ -126,10 +126,34 @@ pub(crate) fn port(address: &str) -> &str {
 }
 
 /// Where a node with this address listens. The address may belong to a NAT, so the node listens on every interface, unless
-/// it is private. The metrics get the number of the UDP port, which is unique on the machine.
+/// it is private.
 pub(crate) fn sockets(address: &str) -> [(&'static str, String); 2] {
     let is_private = address.parse().is_ok_and(|address: SocketAddr| address.ip().is_loopback());
-    [(LISTEN, "[::]"), (METRICS, "127.0.0.1")].map(|(variable, host)| {
-        (variable, if is_private { address.to_owned() } else { format!("{host}:{}", port(address)) })
-    })
+    let on = |host: &str| if is_private { address.to_owned() } else { format!("{host}:{}", port(address)) };
+    [(LISTEN, on("[::]")), (METRICS, with_metrics_port(&on("127.0.0.1")))]
+}
+
+/// Replaces a node's port by that of its metrics. The last four digits stay, so that the nodes of one machine get different
+/// ones. The result needs no privilege, and is below the ports that Linux gives to outgoing connections.
+pub(crate) fn with_metrics_port(address: &str) -> String {
+    let (host, port) = address.rsplit_once(':').unwrap_or_default();
+    let port: u16 = port.parse().unwrap_or_default();
+    let base = if (10_000..20_000).contains(&port) { 20_000 } else { 10_000 };
+    format!("{host}:{}", base + port % 10_000)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_metrics_never_get_the_nodes_port() {
+        for (address, listen, metrics) in [
+            ("a.example:443", "[::]:443", "127.0.0.1:10443"),
+            ("a.example:14100", "[::]:14100", "127.0.0.1:24100"),
+            ("[::1]:65535", "[::1]:65535", "[::1]:15535"),
+        ] {
+            assert_eq!(sockets(address).map(|(_, value)| value), [listen, metrics]);
+        }
+    }
 }
