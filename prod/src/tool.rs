@@ -39,6 +39,7 @@ mod join;
 mod keys;
 mod node;
 mod parameters;
+mod proxy;
 mod records;
 mod secret;
 mod shell;

@@ -260,8 +260,8 @@ variables! {
         [Default, Local, Never, Restart, Node];
     // It counts as a secret, because it may have a password.
     PROXY = "ZIPNET_PROXY", CLIENT, Holds::Secret, Unset::Nothing,
-        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor or http://10.0.0.1:3128. \
-         A flag cannot have a password",
+        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor or http://proxy.example:3128, \
+         or directly with `none`. A flag cannot have a password",
         [Default, Own, Dropping, Restart, Node];
     STATE_DIR = "ZIPNET_STATE_DIR", ALL, Holds::Folder, Unset::Words("per user, instance and peer"),
         "State folder of this node",

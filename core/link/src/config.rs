@@ -64,7 +64,7 @@ pub use self::peer_list::{
     parse_client_list, parse_peer_line, parse_peer_list,
 };
 pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
-pub use self::proxy::{Proxy, ProxyProtocol};
+pub use self::proxy::{Proxy, ProxyChoice, ProxyProtocol, ProxySettings, ProxySource};
 use self::reader::Reader;
 pub use self::trust::is_test;
 pub use self::value::{
@@ -130,8 +130,8 @@ pub struct Config {
     pub advertise: Option<Address>,
     /// `ZIPNET_TCP`.
     pub uses_tcp: bool,
-    /// `ZIPNET_PROXY`, which only a client has. It overrides `listen` and `uses_tcp`.
-    pub proxy: Option<Proxy>,
+    /// `ZIPNET_PROXY`, which only a client has. A chosen proxy overrides `listen` and `uses_tcp`.
+    pub proxy: ProxySettings,
     /// `ZIPNET_STATE_DIR`; `None`: the driver's folder for this user, instance and peer.
     pub state_dir: Option<String>,
     /// `ZIPNET_AUDIT_LOG`: the folder for audit logs; `None`: the driver writes none.

@@ -8,7 +8,7 @@
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `downloads`: requests for the files of an aggregator's archive
 //! - `access`: which links of a private instance get rounds and history
-//! - `freezes`: when this node itself did not run
+//! - `freezes`: when this node itself did not run; `overload`: the connections that its limits have cost
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
@@ -32,6 +32,7 @@ mod last_seen;
 mod links;
 mod lists;
 mod offers;
+mod overload;
 mod peers;
 mod readers;
 mod records;
@@ -73,6 +74,7 @@ use self::last_seen::Remembered;
 use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 use self::offers::Offers;
+use self::overload::Overload;
 use self::records::LastForms;
 pub use self::start::{RESEND, Startup};
 pub use self::written::Written;
@@ -100,7 +102,7 @@ const QUIET_HOUSEKEEPING: Duration = Duration::from_secs(8);
 const QUIET_AFTER: Duration = Duration::from_secs(5);
 /// The shortest time between two checks of a simulated node's whole state: every eighth housekeeping.
 const STATE_CHECK: Duration = HOUSEKEEPING.saturating_mul(8);
-/// How long the status page shows that a peer refused this node.
+/// How long the status page shows that a peer refused this node, or this node's limits a peer.
 const REFUSAL_SHOWN: Duration = Duration::from_secs(60);
 
 const _: () = assert!(BACKOFF_MAX.as_secs() < REFUSAL_SHOWN.as_secs(), "a lasting refusal stays visible");
@@ -151,6 +153,7 @@ pub struct Endpoint<H: Host> {
 
     /// All connections.
     pub links: Links<Conn<H>>,
+    overload: Overload,
     duplicates: Duplicates,
     admission: Admission,
     /// When and how the node exits after a refusal, unless a server accepts it first.
@@ -489,6 +492,7 @@ impl<H: Host> Endpoint<H> {
         self.review_members(driver, now);
         self.review_access(driver);
         self.promote_connections(driver);
+        self.review_overload(now);
         self.review_offers(driver, now);
         driver.save(self);
         self.save_addresses(now);

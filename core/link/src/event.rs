@@ -15,6 +15,7 @@ use zipnet_facts::{Change, ExitCode, Fact, Line, RoundEnd, Stall};
 
 use crate::committee::consensus;
 use crate::connection::frame::{Farewell, Refusal};
+use crate::connection::limits::TurnedAway;
 use crate::connection::transport::Address;
 use crate::status::{Cause, HistoryStatus};
 
@@ -100,6 +101,8 @@ pub enum Event {
         reason: &'static str,
         peer: PeerId,
     },
+    /// The transport's limits have cost further connections, whose peers are unknown. This only updates the metrics.
+    TurnedAway(TurnedAway),
     /// A peer refused this node.
     RefusedByPeer { peer: PeerId, reason: Refusal },
     /// A second node with a linked peer's identity appeared; the older connection must answer to keep it.
@@ -306,6 +309,7 @@ impl Event {
             | Self::Holds(_)
             | Self::Damaged(_)
             | Self::FloorChanged(_)
+            | Self::TurnedAway(_)
             | Self::HistoryChecked(_) => {
                 return None;
             }

@@ -80,7 +80,9 @@ pub struct Diagnostic {
 }
 
 impl Diagnostic {
-    fn new(name: &'static str, peers: &[PeerId], text: impl Into<String>) -> Self {
+    /// A cause or a note with this stable name, about these peers.
+    #[must_use]
+    pub fn new(name: &'static str, peers: &[PeerId], text: impl Into<String>) -> Self {
         let peers = peers.iter().map(PeerId::to_string).collect();
         Self { name: Name::Borrowed(name), peers, text: text.into() }
     }

@@ -38,6 +38,7 @@ const SPOILED: &str = "zipnet_rounds_spoiled_total";
 const PARTIALS: &str = "zipnet_partials_submitted_total";
 const CLIENTS: &str = "zipnet_client_registry_size";
 const CLIENTS_REFUSED: &str = "zipnet_clients_refused_total";
+const TURNED_AWAY: &str = "zipnet_connections_refused_total";
 const SERVERS: &str = "zipnet_server_registry_size";
 const SERVER_LISTED: &str = "zipnet_server_listed";
 const VOTER_UNLISTED: &str = "zipnet_voter_unlisted_total";
@@ -86,6 +87,7 @@ const TABLE: &[(&str, Kind, &str)] = &[
     (CODED_ROUNDS, Kind::Counter, "Coded rounds finalized, by kind (first or repeat) and verdict."),
     (SERIES_INCOMPLETE, Kind::Counter, "Series that ended early, and may have lost messages."),
     (VECTOR_BYTES, Kind::Gauge, "Size of the vector of a coded round."),
+    (TURNED_AWAY, Kind::Counter, "Connections that the limits on handshakes have refused or evicted."),
     (ENVELOPES_FOLDED, Kind::Counter, "Envelopes that this aggregator has folded, including cover traffic."),
     (ENVELOPES_SEALED, Kind::Counter, "Envelopes that this client has sealed, including cover traffic."),
     (
@@ -284,6 +286,13 @@ impl Metrics {
                 self.reject(kind, reason);
                 if *kind == "voter" {
                     self.add(VOTER_UNLISTED, whole_id(peer));
+                }
+            }
+            Event::TurnedAway(connections) => {
+                for (reason, count) in [("evicted", connections.evicted), ("full", connections.refused)] {
+                    let total =
+                        self.values.entry((TURNED_AWAY, vec![("reason", reason.to_owned())])).or_default();
+                    *total = total.saturating_add(count);
                 }
             }
             Event::Spawning { .. } => self.forget_earlier_run(),

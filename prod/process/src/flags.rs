@@ -74,7 +74,7 @@ impl clap::builder::TypedValueParser for ProxyFlag {
         }
         // An empty setting counts as unset, so a shell's unset variable would mean a direct connection.
         if url.is_empty() {
-            return refuse("--proxy is empty: pass a URL like socks5://127.0.0.1:9050\n");
+            return refuse("--proxy is empty: pass a URL like socks5://127.0.0.1:9050, or none\n");
         }
         Ok(url.into_owned())
     }

@@ -16,7 +16,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use nix::errno::Errno;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
@@ -26,7 +26,6 @@ use zipnet_node::metrics::Metrics;
 use zipnet_node::node::Handle;
 use zipnet_node::server::plan::{Plan, Step};
 use zipnet_node::status::{Nodes, Status, View};
-use zipnet_transport::network::TcpAcceptor;
 
 use crate::usage;
 
@@ -130,34 +129,7 @@ pub async fn serve<L: Listener>(listener: L, pages: Router) {
     serve_with(listener, pages, REQUEST_TIMEOUT).await;
 }
 
-/// Like [`serve`], for a port that the node's links share. It passes their connections on.
-pub(crate) async fn serve_beside_links(listener: TcpListener, pages: Router, links: TcpAcceptor) {
-    let serve_or_pass_on = |stream: TcpStream| {
-        let pages = pages.clone();
-        let links = links.clone();
-        async move {
-            let mut first = [0];
-            let Ok(Ok(_)) = tokio::time::timeout(REQUEST_TIMEOUT, stream.peek(&mut first)).await else {
-                return;
-            };
-            if first == [TcpAcceptor::FIRST_BYTE] {
-                links.accept(stream);
-            } else {
-                answer(stream, pages, REQUEST_TIMEOUT).await;
-            }
-        }
-    };
-    serve_each(listener, serve_or_pass_on).await;
-}
-
-async fn serve_with<L: Listener>(listener: L, pages: Router, request_timeout: Duration) {
-    serve_each(listener, |stream| answer(stream, pages.clone(), request_timeout)).await;
-}
-
-async fn serve_each<L: Listener, F>(mut listener: L, serve: impl Fn(L::Io) -> F)
-where
-    F: Future<Output = ()> + Send + 'static,
-{
+async fn serve_with<L: Listener>(mut listener: L, pages: Router, request_timeout: Duration) {
     let mut guests: VecDeque<AbortHandle> = VecDeque::new();
     loop {
         let (stream, _) = listener.accept().await;
@@ -167,7 +139,7 @@ where
         {
             first.abort();
         }
-        guests.push_back(tokio::spawn(serve(stream)).abort_handle());
+        guests.push_back(tokio::spawn(answer(stream, pages.clone(), request_timeout)).abort_handle());
     }
 }
 

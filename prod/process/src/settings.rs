@@ -52,11 +52,12 @@ impl Settings {
     /// One message for each mistake.
     pub fn config(&self, role: Role) -> Result<(Config, Vec<String>), Vec<String>> {
         let mut values = self.0.variables();
-        let (config, warnings) = read_named_files(role, &mut values)
+        let (mut config, warnings) = read_named_files(role, &mut values)
             .and_then(|()| Config::from_env(role, &values, Build::CURRENT))
             .map_err(|mistakes| {
                 mistakes.into_iter().map(|mistake| self.sentence(mistake)).collect::<Vec<_>>()
             })?;
+        config.proxy.clone_from(&self.0.proxy);
         let of_file = self.other_folder().into_iter().chain(self.0.warnings.iter().cloned());
         Ok((config, of_file.chain(warnings.iter().map(ToString::to_string)).collect()))
     }

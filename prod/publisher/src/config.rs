@@ -14,24 +14,22 @@ use zipnet_facts::variable::{
     CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SEND_DELAY,
     SEND_DELAY_MOST, SLOT_BYTES, TAG_LEN, TEST_SWITCH,
 };
-use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::{
-    Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, Warning as NodeWarning,
-    parameter_settings, read_parameters,
+    Build, Config as NodeConfig, ConfigError, Derivations, Part, PeerAddress, ProxyChoice,
+    Warning as NodeWarning, parameter_settings, read_parameters,
 };
 use zipnet_link::connection::transport::Address;
 use zipnet_link::status::CONNECT_TIMEOUT;
 use zipnet_reader::conversation::Conversation;
 use zipnet_reader::{ARCHIVE_WAIT, Downloader, MemberStart, Position, Positions, Settings};
-use zipnet_transport::addresses::default_folder;
+use zipnet_transport::addresses::{default_folder, homes};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::http::redacted;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 use zipnet_transport::shared_reading::RunningClient;
-use zipnet_transport::{environment, platform};
+use zipnet_transport::{environment, platform, proxy};
 
-use crate::running::homes;
 use crate::warning::{Warn, Warning};
 
 /// The settings of a [`crate::Publisher`] or a [`crate::Reader`].
@@ -118,15 +116,16 @@ impl Config {
         };
         let environment = environment::of_process().map_err(Mistakes)?;
         let sources = Sources::collect(Role::Client, None, &environment).map_err(unreadable)?;
-        let config = Self::from_variables(&sources.variables()).map_err(|Mistakes(mistakes)| {
+        let mut config = Self::from_variables(&sources.variables()).map_err(|Mistakes(mistakes)| {
             Mistakes(mistakes.into_iter().map(|mistake| sources.locate(mistake).1).collect())
         })?;
+        config.node.proxy.clone_from(&sources.proxy);
         let file_warnings = sources.other_folder().into_iter().chain(sources.warnings).collect();
         Ok(Self { file_warnings, ..config })
     }
 
     /// Reads the settings from this map. An empty value counts as unset, and `…_FILE` variables are read. Of the
-    /// environment, only `DANGER_ZIPNET_TEST` counts.
+    /// environment, only `DANGER_ZIPNET_TEST` and the [proxy](Self::proxy) count.
     ///
     /// # Errors
     /// With every invalid or missing setting.
@@ -329,14 +328,24 @@ impl Config {
         self
     }
 
-    /// Connects only through this proxy, like `ZIPNET_PROXY`: `socks5://127.0.0.1:9050` for Tor, or
-    /// `http://user:password@10.0.0.1:3128`. The program then sends no UDP and resolves no name, also for archives.
+    /// Connects only through this proxy, like `--proxy`: `socks5://127.0.0.1:9050` for Tor, or
+    /// `http://user:password@proxy.example:3128`. The program then sends no UDP and resolves no other name, also for
+    /// archives. With `none`, it connects directly.
+    ///
+    /// The default is the proxy of `ZIPNET_PROXY`, `all_proxy` or the last `zipnet join`. If those disagree, connecting
+    /// fails with [`ConnectError::Config`](crate::ConnectError::Config).
     ///
     /// # Errors
-    /// If the URL has another scheme, or a name instead of an IP address.
+    /// If the URL has another scheme, or no port.
     pub fn proxy(mut self, url: &str) -> Result<Self, Mistakes> {
-        self.node.proxy = Some(url.parse().map_err(|mistake| Mistakes(vec![mistake]))?);
+        self.node.proxy.explicit = Some(url.parse().map_err(|mistake| Mistakes(vec![mistake]))?);
         Ok(self)
+    }
+
+    /// Chooses the proxy once, so that links and archives get the same one.
+    pub(crate) fn choose_proxy(&mut self) -> Result<ProxyChoice, Mistakes> {
+        let choice = proxy::choose(&self.node.proxy).map_err(|mistake| Mistakes(vec![mistake]))?;
+        Ok(self.node.proxy.explicit.insert(choice).clone())
     }
 
     /// Sets the state folder, which holds the address book. By default, a node with a [`Config::secret`] uses a folder
@@ -454,13 +463,6 @@ impl Config {
         Self { client_folders, ..self }
     }
 
-    /// The descriptor, if the instance is private. It is not part of the stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn private_descriptor(&self) -> Option<&Arc<Descriptor>> {
-        self.node.descriptor.as_ref().filter(|descriptor| descriptor.is_private)
-    }
-
     /// The member's client, if it runs and a reader of a private instance should read through it. An archive reads all
     /// the time, and needs a status of its own.
     pub(crate) async fn running_client(&self) -> Option<RunningClient> {
@@ -505,12 +507,12 @@ impl Config {
 
     /// The settings of a reader's catch-up, and its archives in the order in which they are tried. `None` stands for
     /// the aggregator's history.
-    pub(crate) fn catch_up(&self) -> (Settings, Vec<Option<Source>>) {
+    pub(crate) fn catch_up(&self, proxy: &ProxyChoice) -> (Settings, Vec<Option<Source>>) {
         let own = Vec::from_iter(self.archives.iter().map(|location| &location.0));
         let described = self.node.descriptor.iter().flat_map(|descriptor| &descriptor.archives);
         let locations = own.iter().copied().chain(described.filter(|url| !own.contains(url)));
-        let queue = self.queue.iter().map(|folder| Some(Source::new(&folder.to_string_lossy())));
-        let source = |location: &String| Source::new(location).through(self.node.proxy.as_ref());
+        let queue = self.queue.iter().map(|folder| Some(Source::folder(folder)));
+        let source = |location: &String| Source::new(location, proxy);
         let sources =
             Vec::from_iter(locations.map(|it| (it != Self::HISTORY).then(|| source(it))).chain(queue));
         let name =
@@ -669,6 +671,7 @@ mod tests {
         ];
         let variables = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
         let read = Config::from_variables(&variables).unwrap();
+        assert!(!format!("{read:?}").contains("password"));
         let (two, three) = (NonZeroU32::new(2).unwrap(), NonZeroU32::new(3).unwrap());
         let set = Config::new("acme.mainnet").unwrap().universe("elsewhere").bootstrap(peer.parse().unwrap());
         let set = set.server(PeerId([0xcd; 32])).min_servers(two).cadence(three).min_participants(three);
@@ -679,6 +682,9 @@ mod tests {
         assert!(!format!("{set:?}").contains("password"));
         let sorted = |config: &Config| {
             let mut config = config.clone();
+            // A variable is one source among others, whereas the setter decides.
+            let named = config.node.proxy.sources.pop().map(|source| source.choice.unwrap());
+            config.node.proxy.explicit = config.node.proxy.explicit.or(named);
             config.warnings.sort_by_key(ToString::to_string);
             format!("{config:?}")
         };

@@ -64,14 +64,15 @@ impl Publisher {
     /// As [`Self::connect`].
     pub async fn connect_with_reader(config: Config) -> Result<(Self, Reader), ConnectError> {
         config.check_trust()?;
-        let config = config.with_history();
-        let reader = Unstarted::new(&config);
+        let mut config = config.with_history();
+        let reader = Unstarted::new(&mut config)?;
         let publisher = Self::start(config, Some(reader.feed.clone())).await?;
         let reader = reader.follow(publisher.running.handle.clone())?;
         Ok((publisher, reader))
     }
 
-    async fn start(config: Config, consumer: Option<Arc<dyn Consumer>>) -> Result<Self, ConnectError> {
+    async fn start(mut config: Config, consumer: Option<Arc<dyn Consumer>>) -> Result<Self, ConnectError> {
+        config.choose_proxy()?;
         let awaited: &[Role] = if config.is_for_page { &[] } else { &[Role::Aggregator] };
         let timeout = config.connect_timeout;
         let (counting, counted_in) = watch::channel(());

@@ -29,7 +29,7 @@ use zipnet_transport::startup::StartupError;
 
 use self::thread::RealIo;
 use crate::Decoding;
-use crate::config::Config;
+use crate::config::{Config, Mistakes};
 use crate::running::{ConnectError, Ended, Running};
 use crate::warning::{Status, Warn, Warning};
 
@@ -73,11 +73,12 @@ pub(crate) struct Unstarted {
 }
 
 impl Unstarted {
-    pub(crate) fn new(config: &Config) -> Self {
-        let (settings, sources) = config.catch_up();
+    pub(crate) fn new(config: &mut Config) -> Result<Self, Mistakes> {
+        let proxy = config.choose_proxy()?;
+        let (settings, sources) = config.catch_up(&proxy);
         let feed = Arc::new(Feed::new(&settings).starting_at(config.from));
         let (is_archive, gives_previews) = (config.queue.is_some(), config.is_for_page);
-        Self {
+        Ok(Self {
             settings,
             sources,
             feed,
@@ -85,7 +86,7 @@ impl Unstarted {
             gives_previews,
             member: config.member.clone(),
             warn: config.warn.clone(),
-        }
+        })
     }
 
     /// Starts the catch-up behind this node.
@@ -137,9 +138,9 @@ impl Reader {
 
     async fn start(config: Config, open: Open) -> Result<Self, ConnectError> {
         config.check_trust()?;
-        let config = config.with_history_last();
+        let mut config = config.with_history_last();
         let (timeout, warn, trust) = (config.connect_timeout, config.warn.clone(), config.trust.clone());
-        let reader = Unstarted::new(&config);
+        let reader = Unstarted::new(&mut config)?;
         let running = if let Some(client) = config.running_client().await {
             Running::through(client, &config.reader(), reader.feed.clone(), warn)
         } else {
@@ -156,9 +157,9 @@ impl Reader {
     ///
     /// # Errors
     /// If the configuration has neither a descriptor nor pins, which the records are verified with.
-    pub fn offline(config: Config) -> Result<Self, ConnectError> {
+    pub fn offline(mut config: Config) -> Result<Self, ConnectError> {
         config.check_trust()?;
-        let (reader, from) = (Unstarted::new(&config), config.from);
+        let (reader, from) = (Unstarted::new(&mut config)?, config.from);
         if let Some(descriptor) = config.reader().descriptor {
             reader.feed.statements(&descriptor.operators, &[]);
         }

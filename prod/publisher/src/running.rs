@@ -13,6 +13,7 @@ use zipnet_link::connection::frame::Refusal;
 use zipnet_link::control::{Consumer, Exit, Handle, Output};
 use zipnet_link::event::Event;
 use zipnet_link::status::{self, Standing};
+use zipnet_transport::addresses::homes;
 use zipnet_transport::client::Embedded;
 use zipnet_transport::network::Unanswered;
 use zipnet_transport::presence::just_joined;
@@ -95,12 +96,6 @@ pub(crate) struct Running {
 enum News {
     Linked(Role),
     Refused(PeerId, Refusal),
-}
-
-/// The variables that locate the default state folders.
-pub(crate) fn homes() -> BTreeMap<String, String> {
-    let names = ["HOME", "XDG_STATE_HOME"].into_iter();
-    names.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect()
 }
 
 impl Running {

@@ -141,6 +141,8 @@ fn for_tests(instance: &str) -> Config {
     let variables = [("ZIPNET_INSTANCE", instance), ("DANGER_ZIPNET_TEST", "true")];
     Config::from_variables(&variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into())
         .unwrap()
+        .proxy("none")
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -329,7 +331,11 @@ async fn whoever_can_not_connect_is_told_why() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn without_a_descriptor_a_program_neither_writes_nor_reads() {
     let network = Network::start(Build::CURRENT).await;
-    let config = Config::new(INSTANCE).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let config = Config::new(INSTANCE)
+        .unwrap()
+        .proxy("none")
+        .unwrap()
+        .bootstrap(network.nodes[0].peer.parse().unwrap());
     let config = config.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE);
 
     let refused = Reader::connect(config.clone()).await.unwrap_err().to_string();

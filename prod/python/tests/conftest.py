@@ -17,6 +17,16 @@ import zipnet
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+@pytest.fixture(scope="session", autouse=True)
+def without_proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """The instances are on this machine, whatever proxy the shell or the account has."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("ZIPNET_PROXY", "none")
+        patch.setenv("HOME", str(tmp_path_factory.mktemp("home")))
+        patch.delenv("XDG_STATE_HOME", raising=False)
+        yield
+
+
 @pytest.fixture(scope="session")
 def binaries() -> Path:
     return Path(os.environ.get("BIN", Path(__file__).parents[3] / "target/debug"))

@@ -147,7 +147,7 @@ def test_the_package_has_its_licenses():
 
 def test_a_wrong_proxy_is_refused_without_showing_its_password():
     zipnet.Config("acme.test", proxy="socks5://me:hunter2@127.0.0.1:9050")
-    for url in ("", "socks5://me:hunter2@proxy.example:9050"):
+    for url in ("", "socks4://me:hunter2@proxy.example:9050"):
         with pytest.raises(zipnet.ConfigError, match="PROXY") as raised:
             zipnet.Config("acme.test", proxy=url)
         assert "hunter2" not in str(raised.value)

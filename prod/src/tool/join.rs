@@ -43,7 +43,8 @@ use self::memberships::KnownMembership;
 use self::memory::Memory;
 use self::options::Options;
 use self::page::Page;
-pub(super) use self::reading::member_access;
+use self::proxy::MemberProxy;
+pub(super) use self::reading::{member_access, member_folders};
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
@@ -117,12 +118,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let [source, given, copy] =
         ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
     let period = matches.get_one::<Duration>("keep").copied();
-    let proxy = proxy::Choice::read(matches, environment)?;
     if let Some(instance) = matches.get_one::<String>("instance") {
         let locations = Locations::new(environment, instance);
         let path = locations.choose(given, None)?;
         let period = keep::chosen(&path, period, environment)?;
-        request(&locations, &path, instance, copy, &proxy)?;
+        request(&locations, &path, instance, matches, environment)?;
         return keep::change(&path, period, environment).await.map(|()| 0);
     }
 
@@ -155,7 +155,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             folder.keep(&descriptor)?;
         }
         keep::change(&path, period, environment).await?;
-        return request(&locations, &path, instance, copy, &proxy);
+        return request(&locations, &path, instance, matches, environment);
     }
 
     let within: Duration = *matches.get_one("within").expect("it has a default");
@@ -165,9 +165,11 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
 
     let installs = matches.get_flag("install-service");
     let settings = Settings::read(matches, environment);
+    let proxy = MemberProxy::choose(matches, &path)?;
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
-        proxy.settle(&path, true)?;
+        proxy.check_running(&path)?;
+        proxy.store(&path)?;
         keep::change(&path, period, environment).await?;
         return show_running(&path, &descriptor).await;
     }
@@ -182,14 +184,15 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             path.display()
         );
     };
-    let proxy = proxy.settle(&path, false)?;
+    proxy.store(&path)?;
+    proxy.begin_use(&folder);
     // A member who leaves can be identified, so a full disk must not stop it.
     upgrade::upgrade(&folder, environment).await.unwrap_or_else(|error| warn(&error.to_string()));
     let period = keep::at_start(&path, period);
     folder.keep(&descriptor)?;
     let (secret, peer) = folder.identity()?;
     locations.remember(&path);
-    let config = settings.config(&descriptor, &folder, &secret, proxy.as_deref())?;
+    let config = settings.config(&descriptor, &folder, &secret, &proxy.choice)?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
     terminal::to_stdout(&format!("instance: {instance}\n{}\n\n", announcement(&descriptor)));
     match folder.write_request(&membership.request) {
@@ -202,9 +205,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
          leaving soon after you write can identify you.",
     );
 
-    if let Some(url) = &proxy {
-        proxy::announce(url);
-    }
+    proxy.announce(environment);
     warn_of_remote_use(environment);
 
     if installs {
@@ -258,12 +259,18 @@ fn request(
     locations: &Locations,
     path: &Path,
     instance: &str,
-    copy: Option<&PathBuf>,
-    proxy: &proxy::Choice,
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
 ) -> Outcome {
+    let copy = matches.get_one::<PathBuf>("request-to");
     let folder = MemberFolder::lock(path)?;
-    if let Some(url) = proxy.settle(path, folder.is_none())? {
-        proxy::announce(&url);
+    if proxy::is_given(matches, environment) {
+        let proxy = MemberProxy::choose(matches, path)?;
+        if folder.is_none() {
+            proxy.check_running(path)?;
+        }
+        proxy.store(path)?;
+        proxy.announce(environment);
     }
     let (_, peer) = folder.as_ref().map_or_else(|| folder::read_identity(path), MemberFolder::identity)?;
     locations.remember(path);

@@ -20,7 +20,11 @@ use crate::support::{
 
 fn config(bootstrap: &Node) -> Config {
     let bare = variables([("ZIPNET_INSTANCE", NAME), ("DANGER_ZIPNET_TEST", "true")]);
-    let config = Config::from_variables(&bare).unwrap().bootstrap(bootstrap.peer.parse().unwrap());
+    let config = Config::from_variables(&bare)
+        .unwrap()
+        .proxy("none")
+        .unwrap()
+        .bootstrap(bootstrap.peer.parse().unwrap());
     config.listen("127.0.0.1:0".parse().unwrap()).connect_timeout(PATIENCE)
 }
 

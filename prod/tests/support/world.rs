@@ -103,6 +103,14 @@ impl Link for SeenLink {
         let real = self.real.accept().await?;
         Ok(SeenConnection { real, watch: Arc::clone(&self.watch) })
     }
+
+    fn turned_away(&self) -> zipnet_link::connection::limits::TurnedAway {
+        self.real.turned_away()
+    }
+
+    fn notes(&self) -> Vec<zipnet_link::status::Diagnostic> {
+        self.real.notes()
+    }
 }
 
 #[derive(Clone)]

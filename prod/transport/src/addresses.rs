@@ -1,6 +1,7 @@
 //! The listening port, bootstrap addresses and the default location of the state folder.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 
@@ -55,9 +56,23 @@ pub(crate) fn listen_with(
 /// The operator's message for a port that cannot be bound.
 #[must_use]
 pub fn not_bound(wanted: SocketAddr, reason: &std::io::Error) -> String {
+    let remedy = match reason.kind() {
+        ErrorKind::PermissionDenied => {
+            "a port below 1024 needs the capability CAP_NET_BIND_SERVICE, which the systemd units grant. Run the node \
+             as a service"
+        }
+        ErrorKind::AddrNotAvailable => "give this machine that address",
+        _ => "stop the process that uses it",
+    };
+    format!("failed to listen on {wanted} (UDP): {reason}; {remedy}, or set another ZIPNET_LISTEN")
+}
+
+/// The operator's message for a TCP port that cannot be bound.
+#[must_use]
+pub fn tcp_not_bound(address: SocketAddr, reason: &std::io::Error) -> String {
     format!(
-        "failed to listen on {wanted} (UDP): {reason}; stop the process that uses it, or set another \
-         ZIPNET_LISTEN"
+        "failed to listen on {address} (TCP): {reason}; members without UDP cannot reach this node, which keeps \
+         trying. Free that port, or set ZIPNET_TCP=false"
     )
 }
 
@@ -132,6 +147,13 @@ fn sibling_address(folder: &Path, wanted: &PeerId) -> Option<Address> {
         .filter_map(|note| remembered::entry(&note))
         .find(|(peer, _)| peer == wanted)
         .map(|(_, address)| address)
+}
+
+/// The variables of this process that locate the default state folders.
+#[must_use]
+pub fn homes() -> BTreeMap<String, String> {
+    let names = ["HOME", "XDG_STATE_HOME"].into_iter();
+    names.filter_map(|name| Some((name.to_owned(), std::env::var(name).ok()?))).collect()
 }
 
 /// The default state folder: `<instance folder>/<short peer id>`.

@@ -268,7 +268,7 @@ impl Host for ClientHost {
 #[cfg(test)]
 mod tests {
     use zipnet_core::types::id::Role;
-    use zipnet_link::config::Build;
+    use zipnet_link::config::{Build, ProxyChoice};
 
     use super::*;
 
@@ -276,8 +276,9 @@ mod tests {
     fn start(variables: &[(&str, &str)]) -> Result<(bool, usize), StartupError> {
         let all = [("ZIPNET_INSTANCE", "acme"), ("ZIPNET_LISTEN", "127.0.0.1:0")].iter().chain(variables);
         let all = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let (config, _) = Config::from_env(Role::Client, &all, Build::CURRENT)
+        let (mut config, _) = Config::from_env(Role::Client, &all, Build::CURRENT)
             .unwrap_or_else(|mistakes| panic!("{mistakes:?}"));
+        config.proxy.explicit = Some(ProxyChoice::Direct);
         Embedded::new(config, &all).map(|client| (client.folder.is_some(), client.warnings.len()))
     }
 

@@ -1,6 +1,5 @@
 //! The HTTP client that fetches collateral and archives.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,14 +10,15 @@ use ureq::config::Config;
 use ureq::http::{HeaderMap, Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body, Proxy, ProxyProtocol};
+use zipnet_link::config::ProxyChoice;
+
+use crate::proxy::Isolation;
 
 mod proxy;
 mod redirect;
 
-/// The environment variables that choose a [`Client`]'s proxy and the certificates that it trusts.
-pub const VARIABLES: [&str; 10] = [
-    "all_proxy",
-    "ALL_PROXY",
+/// The environment variables that affect the downloads of a reader without a proxy, and the certificates that it trusts.
+pub const VARIABLES: [&str; 8] = [
     "http_proxy",
     "HTTP_PROXY",
     "https_proxy",
@@ -35,27 +35,18 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const PROXY_CONNECT_TIMEOUT: Duration = Duration::from_secs(120);
 const REDIRECTS_MAX: usize = 10;
 
-/// A blocking client that trusts these DER certificates, or else the system's. `timeout` covers a whole request, and no
-/// status counts as an error.
-#[must_use]
-#[deprecated = "use `Client`, which reads the proxy variables as curl does"]
-pub fn agent(program: &str, roots: Option<Vec<Vec<u8>>>, is_insecure: bool, timeout: Duration) -> Agent {
-    Client::new(program, roots, is_insecure, timeout).agent
-}
-
-/// A blocking client that follows redirects, decodes gzip, and reads the proxy variables as curl does.
+/// A blocking client that follows redirects and decodes gzip. No status counts as an error.
 #[derive(Clone)]
 pub struct Client {
     agent: Agent,
-    variables: BTreeMap<String, String>,
-    /// If there is one, the variables do not apply.
-    proxy: Option<zipnet_link::config::Proxy>,
+    /// A reader's choice, which has already taken `all_proxy` into account.
+    choice: Option<ProxyChoice>,
+    isolation: Isolation,
     has_roots: bool,
     timeout: Duration,
     silence: Option<Duration>,
 }
 
-/// The variables may contain passwords.
 impl std::fmt::Debug for Client {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Client").finish_non_exhaustive()
@@ -82,8 +73,8 @@ impl Client {
             .build();
         Self {
             agent: config.new_agent(),
-            variables: proxy::variables(),
-            proxy: None,
+            choice: None,
+            isolation: Isolation::draw(),
             has_roots: is_insecure || !roots.is_empty(),
             timeout,
             silence: None,
@@ -97,10 +88,10 @@ impl Client {
         self
     }
 
-    /// Makes every request through this proxy, whatever the variables say.
+    /// Makes every request through the chosen proxy. Without one, `http_proxy` and `https_proxy` still apply.
     #[must_use]
-    pub fn through(self, proxy: zipnet_link::config::Proxy) -> Self {
-        Self { proxy: Some(proxy), ..self }
+    pub fn through(self, choice: ProxyChoice) -> Self {
+        Self { choice: Some(choice), ..self }
     }
 
     /// Requests a URL.
@@ -117,7 +108,16 @@ impl Client {
         let (mut url, mut proxy) = (url.to_owned(), None);
         for _ in 0..=REDIRECTS_MAX {
             let uri: Uri = url.parse().map_err(|_| invalid_url())?;
-            let response = self.request(&uri, &mut proxy, timeout.saturating_sub(started.elapsed()))?;
+            let timeout = timeout.saturating_sub(started.elapsed());
+            let response = match &self.choice {
+                Some(ProxyChoice::Through(chosen)) => self.request_isolated(&uri, chosen, timeout)?,
+                choice => {
+                    let fallback = choice.is_none().then_some("all_proxy");
+                    // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
+                    proxy = proxy::of_variables(&uri, fallback)?.or(proxy);
+                    self.request(&uri, proxy.as_ref(), timeout)?
+                }
+            };
             match response.headers().get("Location").filter(|_| response.status().is_redirection()) {
                 Some(location) => {
                     url = redirect::target(&uri, location.as_bytes()).ok_or_else(invalid_redirect)?
@@ -128,20 +128,28 @@ impl Client {
         Err(io::Error::other("too many redirects"))
     }
 
-    /// `proxy` is that of the request before a redirect, and becomes that of this one.
-    fn request(&self, uri: &Uri, proxy: &mut Option<Proxy>, timeout: Duration) -> io::Result<Response<Body>> {
+    fn request_isolated(
+        &self,
+        uri: &Uri,
+        chosen: &zipnet_link::config::Proxy,
+        timeout: Duration,
+    ) -> io::Result<Response<Body>> {
+        if let Some(isolated) = self.isolation.apply(chosen) {
+            match self.request(uri, Some(&proxy::convert(&isolated)?), timeout) {
+                // As for links, the proxy may check a password that it does not need.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                result => return result,
+            }
+        }
+        self.request(uri, Some(&proxy::convert(chosen)?), timeout)
+    }
+
+    fn request(&self, uri: &Uri, proxy: Option<&Proxy>, timeout: Duration) -> io::Result<Response<Body>> {
         let (Some(scheme @ ("http" | "https")), Some(authority), false) =
             (uri.scheme_str(), uri.authority(), has_invalid_port(uri))
         else {
             return Err(invalid_url());
         };
-        let chosen = match &self.proxy {
-            Some(explicit) => Some(proxy::convert(explicit)?),
-            None => proxy::choose(&self.variables, scheme, authority.host())?,
-        };
-        // The server chooses where a redirect leads, so it must not be able to end the use of a proxy.
-        *proxy = chosen.or(proxy.take());
-        let proxy = proxy.as_ref();
         if scheme == "https" && !self.has_roots {
             return Err(io::Error::other(
                 "no CA certificates were found; install ca-certificates, or set SSL_CERT_FILE",
@@ -161,6 +169,9 @@ impl Client {
         let mut response = request.timeout_connect(self.silence.and(Some(connect))).build().call().map_err(
             |error| match (error, &name) {
                 (ureq::Error::BadUri(_), _) => invalid_url(),
+                (ureq::Error::Io(error), Some(name)) if error.kind() == io::ErrorKind::PermissionDenied => {
+                    io::Error::new(error.kind(), format!("{error} (through {name})"))
+                }
                 (error, Some(name)) => io::Error::other(format!("{error} (through {name})")),
                 (error, None) => io::Error::other(error.to_string()),
             },

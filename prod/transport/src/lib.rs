@@ -8,6 +8,7 @@
 //! - [`environment`], [`settings`], [`derivation`], [`attestation`]: settings, secrets and the attestation policy.
 //! - [`platform`]: quotes of the TDX guest that this process runs in.
 //! - [`archive`]: writes and fetches archives; [`http`]: the HTTP client.
+//! - [`proxy`]: chooses and stores the proxy of clients and readers.
 //! - [`startup`]: what any node does before it runs; [`client`]: runs a client or a reader.
 //! - [`presence`]: the precautions of a client that joins or leaves.
 
@@ -25,6 +26,7 @@ pub mod http;
 pub mod network;
 pub mod platform;
 pub mod presence;
+pub mod proxy;
 pub mod runtime;
 pub mod settings;
 pub mod shared_reading;

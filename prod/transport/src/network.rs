@@ -21,7 +21,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use quinn::{AckFrequencyConfig, IdleTimeout, TransportConfig, VarInt};
-use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -31,7 +30,11 @@ use zipnet_core::types::time::Time;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
+use zipnet_link::connection::limits::TurnedAway;
 use zipnet_link::connection::transport::{Address, Channel, Connection as _, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_link::status::Diagnostic;
+
+use crate::addresses::tcp_not_bound;
 
 mod connection;
 mod dial;
@@ -56,8 +59,7 @@ mod waiting;
 pub use connection::QuicConnection;
 use dial::Dial;
 use fallback::UdpRecords;
-use listener::Listener;
-pub use listener::TcpAcceptor;
+use listener::{Listener, TcpAcceptor};
 use tunnel::Tunnels;
 pub use unanswered::Unanswered;
 
@@ -76,6 +78,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 const TUNNEL_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of established connections that the node has not accepted yet.
 const BACKLOG_MAX: usize = 1_024;
+/// The pause between two attempts to bind a TCP port that is taken.
+const BIND_RETRY: Duration = Duration::from_secs(2);
 /// The socket's receive buffer, sized to hold one round of a hundred clients while the process is busy.
 const RECEIVE_BUFFER: usize = 4 << 20;
 /// How long a stopping node waits for its final messages to be delivered.
@@ -114,6 +118,8 @@ struct Inner {
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
     /// The operator's message for each address whose last dial failed.
     failures: Mutex<BTreeMap<Address, String>>,
+    /// The message for the operator while the TCP port cannot be bound.
+    tcp_failure: Arc<Mutex<Option<String>>>,
     /// The tasks that accept handshakes. They keep the ports open until this is dropped.
     accepting: Mutex<JoinSet<()>>,
 }
@@ -121,7 +127,7 @@ struct Inner {
 /// What a process sends from. With a proxy it has no UDP socket, so no code can bypass the proxy.
 enum Socket {
     Udp(Udp),
-    Proxy(Proxy),
+    Proxy(proxy::Connector),
 }
 
 struct Udp {
@@ -170,11 +176,11 @@ impl QuicLink {
         Ok(link)
     }
 
-    /// A link that only dials, and only through this proxy. It opens no port, and resolves no name.
+    /// A link that only dials, and only through this proxy. It opens no port, and resolves only the proxy's name.
     #[must_use]
     pub(crate) fn through_proxy(identity: &Identity, proxy: Proxy, limits: Limits) -> Self {
         let nowhere = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
-        Self::new(identity, Socket::Proxy(proxy), Address(nowhere.to_string()), limits)
+        Self::new(identity, Socket::Proxy(proxy::Connector::new(proxy)), Address(nowhere.to_string()), limits)
     }
 
     fn new(identity: &Identity, socket: Socket, address: Address, limits: Limits) -> Self {
@@ -187,6 +193,7 @@ impl QuicLink {
             listener: Listener::new(accepted, limits),
             incoming: tokio::sync::Mutex::new(incoming),
             failures: Mutex::default(),
+            tcp_failure: Arc::default(),
             accepting: Mutex::default(),
         }))
     }
@@ -199,21 +206,34 @@ impl QuicLink {
         self.udp().map(|udp| udp.local).ok_or_else(|| io::Error::other("a link through a proxy has no port"))
     }
 
-    /// Also accepts connections over TCP, at the address of the UDP socket.
-    ///
-    /// `own` is a listener of this process that already has that port number, such as that of the metrics. It keeps its
-    /// address, and must pass the connections that begin with [`TcpAcceptor::FIRST_BYTE`] to the result.
+    /// Also accepts connections over TCP, at the address of the UDP socket. While that port is taken, it keeps trying, and
+    /// the status has a note. Returns that note's text if the first attempt has failed.
     ///
     /// # Errors
-    /// If the port cannot be bound, usually because another program has it.
-    pub fn listen_on_tcp(&self, own: Option<&TcpListener>) -> io::Result<TcpAcceptor> {
-        let port = listener::bind_tcp(self.local_address()?, own)?;
+    /// If the link uses a proxy, or the limit on open files is unknown.
+    pub fn listen_on_tcp(&self) -> io::Result<Option<String>> {
+        let address = self.local_address()?;
         let acceptor =
             TcpAcceptor::new(self.0.listener.clone(), Arc::clone(&self.0.tunnels), listener::tcp_limits()?);
-        if let Some(port) = port {
-            lock(&self.0.accepting).spawn(acceptor.clone().accept_all(port));
-        }
-        Ok(acceptor)
+        let failure = Arc::clone(&self.0.tcp_failure);
+        let bind = move || {
+            let bound = listener::bind_tcp(address);
+            *lock(&failure) = bound.as_ref().err().map(|reason| tcp_not_bound(address, reason));
+            bound
+        };
+
+        let mut bound = bind();
+        let first_failure = lock(&self.0.tcp_failure).clone();
+        lock(&self.0.accepting).spawn(async move {
+            loop {
+                if let Ok(port) = bound {
+                    return acceptor.accept_all(port).await;
+                }
+                tokio::time::sleep(BIND_RETRY).await;
+                bound = bind();
+            }
+        });
+        Ok(first_failure)
     }
 
     /// Stops accepting inbound connections, and asks for fewer acknowledgements on later dials. Clients call this, since
@@ -316,6 +336,20 @@ impl Link for QuicLink {
 
     async fn accept(&self) -> Result<QuicConnection, LinkError> {
         self.0.incoming.lock().await.recv().await.ok_or(LinkError::Closed(0))
+    }
+
+    fn turned_away(&self) -> TurnedAway {
+        *lock(&self.0.listener.turned_away)
+    }
+
+    fn notes(&self) -> Vec<Diagnostic> {
+        let note = match &self.0.socket {
+            Socket::Udp(_) => {
+                lock(&self.0.tcp_failure).clone().map(|text| Diagnostic::new("no-tcp", &[], text))
+            }
+            Socket::Proxy(connector) => connector.note(),
+        };
+        Vec::from_iter(note)
     }
 }
 

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, TEST_SWITCH};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, PROXY, TEST_SWITCH};
 use zipnet_input::FILE_BYTES_MAX;
-use zipnet_link::config::{ConfigError, is_plain_name, is_plain_value};
+use zipnet_link::config::{ConfigError, ProxySettings, ProxySource, is_plain_name, is_plain_value};
 use zipnet_link::config::{content_key, read_files};
 
 use crate::environment::{self, Setting};
@@ -52,6 +52,8 @@ pub struct Sources {
     pub values: BTreeMap<String, (String, Origin)>,
     /// About the lines of the file that are ignored.
     pub warnings: Vec<String>,
+    /// Every value of `ZIPNET_PROXY`, because none of them is overridden silently.
+    pub proxy: ProxySettings,
 }
 
 impl core::fmt::Debug for Sources {
@@ -130,7 +132,21 @@ impl Sources {
         if self.values.get(&twin).is_some_and(|(_, other)| weaker(other)) {
             self.values.remove(&twin);
         }
+        if name == PROXY && !value.is_empty() {
+            self.note_proxy(&value, &origin);
+        }
         self.values.insert(name.to_owned(), (value, origin));
+    }
+
+    fn note_proxy(&mut self, value: &str, origin: &Origin) {
+        match origin {
+            // An invalid value is reported with the other settings.
+            Origin::Flag => self.proxy.explicit = value.parse().ok(),
+            Origin::Variable => self.proxy.sources.insert(0, ProxySource::new(PROXY, value)),
+            Origin::File(path, _) | Origin::Credential(path) => {
+                self.proxy.sources.insert(0, ProxySource::new(shown(path), value));
+            }
+        }
     }
 
     /// The values without their origins.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::Role;
 use zipnet_facts::Fact;
-use zipnet_link::config::Config;
+use zipnet_link::config::{Config, ConfigError, ProxyChoice};
 
 use crate::attestation::{Criteria, Trust};
 use crate::derivation::{self, ReadOwner};
 use crate::folder::{FolderError, StateFolder};
 use crate::network::{Limits, QuicLink};
-use crate::{addresses, system};
+use crate::{addresses, proxy, system};
 
 /// Why a node cannot start. Each text is a whole sentence for operators.
 #[derive(Debug, thiserror::Error)]
@@ -30,6 +30,9 @@ pub enum StartupError {
     /// A bootstrap peer has no address.
     #[error("{0}")]
     Bootstrap(String),
+    /// It is not clear which proxy a client is to use.
+    #[error(transparent)]
+    Proxy(ConfigError),
     /// The port cannot be opened.
     #[error("{0}")]
     Listen(String),
@@ -40,7 +43,7 @@ impl StartupError {
     #[must_use]
     pub const fn is_config(&self) -> bool {
         match self {
-            Self::Attestation(_) | Self::NoFolder(_) | Self::Bootstrap(_) => true,
+            Self::Attestation(_) | Self::NoFolder(_) | Self::Bootstrap(_) | Self::Proxy(_) => true,
             Self::Folder(_) | Self::Listen(_) => false,
         }
     }
@@ -86,10 +89,21 @@ impl Prepared {
     }
 }
 
+/// How a node dials. Only clients and readers use a proxy.
+///
+/// # Errors
+/// See [`proxy::choose`].
+pub fn proxy_of(config: &Config) -> Result<ProxyChoice, StartupError> {
+    match config.role() {
+        Role::Client => proxy::choose(&config.proxy).map_err(StartupError::Proxy),
+        Role::Server | Role::Aggregator => Ok(ProxyChoice::Direct),
+    }
+}
+
 /// Finds an address for every bootstrap peer, in and next to `path`, and opens the port. Call it within a runtime.
 ///
 /// # Errors
-/// If a bootstrap peer has no address, or the port cannot be opened.
+/// If a bootstrap peer has no address, a client's proxy is not clear, or the port cannot be opened.
 pub fn open_link(
     config: &mut Config,
     identity: &Identity,
@@ -98,8 +112,8 @@ pub fn open_link(
 ) -> Result<QuicLink, StartupError> {
     config.bootstrap = addresses::bootstrap_with(path, &config.bootstrap).map_err(StartupError::Bootstrap)?;
     let limits = Limits { vector_bytes: config.build.params.vector_bytes() };
-    if let Some(proxy) = &config.proxy {
-        return Ok(QuicLink::through_proxy(identity, proxy.clone(), limits));
+    if let ProxyChoice::Through(proxy) = proxy_of(config)? {
+        return Ok(QuicLink::through_proxy(identity, proxy, limits));
     }
 
     let link = addresses::listen_with(identity, folder, &config.listen, config.advertise.clone(), limits)

@@ -9,7 +9,7 @@ use zipnet_facts::variable::{
 use super::descriptor::{Descriptor, address_hints};
 use super::reader::Reader;
 use super::value::has_no_port;
-use super::{Format, PeerAddress, Proxy, Warning, is_hidden, is_wildcard};
+use super::{Format, PeerAddress, ProxySettings, ProxySource, Warning, is_hidden, is_wildcard};
 use crate::connection::limits;
 use crate::connection::transport::Address;
 
@@ -64,12 +64,17 @@ impl Reader<'_> {
         advertise
     }
 
-    pub(super) fn proxy(&mut self) -> Option<Proxy> {
-        let url = self.text(PROXY)?;
-        if self.role != Role::Client {
-            return None;
+    pub(super) fn proxy(&mut self) -> ProxySettings {
+        let mut settings = ProxySettings::default();
+        if let (Some(text), Role::Client) = (self.text(PROXY), self.role) {
+            match text.parse() {
+                Ok(choice) => {
+                    settings.sources.push(ProxySource { name: PROXY.to_owned(), choice: Ok(choice) })
+                }
+                Err(mistake) => self.errors.push(mistake),
+            }
         }
-        url.parse().map_err(|mistake| self.errors.push(mistake)).ok()
+        settings
     }
 
     /// The limit on connections from unregistered peers.

@@ -215,6 +215,11 @@ pub enum ConfigError {
     NobodyTrusted,
     /// A reader of a private instance has neither a key nor a running client.
     NoReaderKey,
+    /// A variable or a file names a proxy that cannot be used, or another one than a second source.
+    UnclearProxy {
+        /// What the sources say, without any password.
+        reason: String,
+    },
     /// A variable or a flag that publishes as the client starts.
     OnlyForTests { what: &'static str },
 }
@@ -276,6 +281,11 @@ impl fmt::Display for ConfigError {
                 "a reader cannot tell genuine records from forged ones without the operators' descriptor: pass it as \
                  --descriptor or ZIPNET_DESCRIPTOR, or name the servers in ZIPNET_SERVERS",
             ),
+            Self::UnclearProxy { reason } => write!(
+                f,
+                "{reason}. Nothing was sent: correct that, or choose with --proxy URL or --proxy none (in a library, \
+                 with the proxy of its Config)"
+            ),
             Self::NoReaderKey => f.write_str(
                 "this instance is private, so a reader needs a key that its operators have listed: pass a member's or \
                  a reader's secret as --secret-file or ZIPNET_SECRET_FILE",
@@ -320,6 +330,7 @@ impl ConfigError {
             | Self::NoText { .. }
             | Self::NobodyTrusted
             | Self::NoReaderKey
+            | Self::UnclearProxy { .. }
             | Self::OnlyForTests { .. } => None,
         }
     }

@@ -6,7 +6,8 @@
 //! - [`PendingHandshakes`]: connections whose peer has not identified itself yet
 //! - [`ConnectionLimits`]: all inbound connections
 
-use core::time::Duration;
+mod pending;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
@@ -14,6 +15,7 @@ use zipnet_core::types::time::Time;
 
 #[doc(hidden)]
 pub use self::ConnectionClass as Standing;
+pub use self::pending::{PATIENCE, PendingHandshakes, Progress, TurnedAway};
 use crate::connection::transport::ConnectionId;
 pub use crate::connection::transport::Origin;
 
@@ -35,8 +37,6 @@ pub const STRANGERS_MOST: u32 = zipnet_facts::variable::STRANGERS_MOST;
 pub const PEER_MAX: usize = 8;
 /// One origin may use at most `1 / ADDRESS_SHARE` of the capacity for unregistered peers.
 const ADDRESS_SHARE: usize = 4;
-/// The age at which a pending handshake may be evicted for a new one.
-pub const PATIENCE: Duration = Duration::from_secs(1);
 
 const _: () = assert!(STRANGERS_MOST as usize <= OUTSIDERS_MAX, "registered clients have room of their own");
 
@@ -82,73 +82,6 @@ impl Full {
             Self::Clients => "clients-full",
             Self::Newcomers => "newcomers-full",
         }
-    }
-}
-
-/// Connections whose peer has not identified itself, keyed by an increasing number. When the set is full, the oldest is
-/// evicted after [`PATIENCE`], since an honest peer sends its hello at once.
-#[derive(Clone, Debug)]
-pub struct PendingHandshakes {
-    waiting: BTreeMap<u64, (Time, Option<Origin>)>,
-    origins: BTreeMap<Origin, usize>,
-    most: usize,
-    origin_max: usize,
-}
-
-impl PendingHandshakes {
-    /// Sets the total limit and the limit per origin.
-    #[must_use]
-    pub const fn new(most: usize, origin_max: usize) -> Self {
-        Self { waiting: BTreeMap::new(), origins: BTreeMap::new(), most, origin_max }
-    }
-
-    /// Adds a handshake. Returns the number of the one that was evicted for it, if any.
-    ///
-    /// # Errors
-    /// If there is no room.
-    pub fn enter(&mut self, now: Time, number: u64, origin: Option<Origin>) -> Result<Option<u64>, Full> {
-        let same_origin = origin.and_then(|origin| self.origins.get(&origin)).copied().unwrap_or(0);
-        if same_origin >= self.origin_max {
-            return Err(Full::Address);
-        }
-        let mut evicted = None;
-        if self.waiting.len() >= self.most {
-            let first = self.waiting.first_key_value();
-            let (number, _) = first
-                .filter(|(_, (since, _))| since.after(PATIENCE) <= now)
-                .ok_or(Full::PendingHandshakes)?;
-            evicted = Some(*number);
-        }
-        if let Some(number) = evicted {
-            self.leave(number);
-        }
-        self.waiting.insert(number, (now, origin));
-        if let Some(origin) = origin {
-            let count = self.origins.entry(origin).or_default();
-            *count = count.saturating_add(1);
-        }
-        Ok(evicted)
-    }
-
-    /// Removes a handshake. Returns whether it was pending.
-    pub fn leave(&mut self, number: u64) -> bool {
-        let Some((_, origin)) = self.waiting.remove(&number) else { return false };
-        if let Some(origin) = origin {
-            decrement(&mut self.origins, origin);
-        }
-        true
-    }
-
-    /// The number of pending handshakes.
-    #[must_use]
-    pub fn len(&self) -> usize {
-        self.waiting.len()
-    }
-
-    /// Whether no handshake is pending.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.waiting.is_empty()
     }
 }
 
@@ -214,7 +147,7 @@ impl ConnectionLimits {
                 Some(standing)
             }
             ConnectionClass::Newcomer | ConnectionClass::Stranger => {
-                evicted = self.pending.enter(now, id.0, origin)?.map(ConnectionId);
+                evicted = self.pending.enter(now, id.0, origin, Progress::Begun)?.map(ConnectionId);
                 None
             }
         };
@@ -322,8 +255,7 @@ impl ConnectionLimits {
         &self,
         inbound: impl Iterator<Item = (ConnectionId, PeerId, Option<ConnectionClass>)>,
     ) {
-        let (mut peers, mut origins, mut pending_origins) =
-            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        let (mut peers, mut origins) = (BTreeMap::new(), BTreeMap::new());
         let (mut pending, mut strangers, mut newcomers, mut clients) =
             (Vec::new(), Vec::new(), Vec::new(), 0);
         let has_room = self.clients + self.strangers.len() < OUTSIDERS_MAX;
@@ -346,10 +278,7 @@ impl ConnectionLimits {
             assert!(is_placed, "the connection of {peer} has class {standing:?} instead of {class:?}");
             *peers.entry(peer).or_insert(0) += 1;
             match standing {
-                None => {
-                    pending.push(id.0);
-                    origin.iter().for_each(|origin| *pending_origins.entry(*origin).or_insert(0) += 1);
-                }
+                None => pending.push((id.0, origin)),
                 Some(ConnectionClass::Member) => {}
                 Some(ConnectionClass::Newcomer) => newcomers.push(id),
                 Some(ConnectionClass::Client) => clients += 1,
@@ -364,15 +293,11 @@ impl ConnectionLimits {
             peers.values().sum::<usize>(),
             "the number of counted connections differs from the number of open ones"
         );
-        assert!(self.pending.waiting.keys().eq(&pending), "the pending handshakes are miscounted");
+        self.pending.check_state(&pending);
         assert!(self.newcomers.iter().eq(&newcomers), "the connections of non-member servers are miscounted");
         assert!(self.strangers.iter().eq(&strangers), "the unregistered peers are miscounted");
         assert_eq!(self.clients, clients, "the clients are miscounted");
-        assert_eq!(
-            (&self.origins, &self.pending.origins),
-            (&origins, &pending_origins),
-            "the connections per origin are miscounted"
-        );
+        assert_eq!(self.origins, origins, "the connections per origin are miscounted");
         assert_eq!(self.peers, peers, "the connections per peer are miscounted");
         assert!(
             peers.values().all(|count| *count <= PEER_MAX),
@@ -418,7 +343,7 @@ impl ConnectionLimits {
     /// Removes a connection from the count of its class.
     fn release(&mut self, id: ConnectionId, held: Held) {
         match held.standing {
-            None => drop(self.pending.leave(id.0)),
+            None => self.pending.leave(id.0),
             Some(ConnectionClass::Member) => {}
             Some(ConnectionClass::Newcomer) => drop(self.newcomers.remove(&id)),
             Some(ConnectionClass::Client) => self.clients = self.clients.saturating_sub(1),
@@ -468,8 +393,10 @@ mod tests {
         type Row = (&'static str, fn(&mut ConnectionLimits));
         let table: [Row; 7] = [
             ("handshakes are pending, above the limit", |limits| {
-                limits.pending.waiting =
-                    (0..=DOOR_MAX as u64).map(|number| (number, (Time(0), None))).collect();
+                limits.pending = PendingHandshakes::new(usize::MAX, 0);
+                for number in 0..=DOOR_MAX as u64 {
+                    limits.pending.enter(Time(0), number, None, Progress::Begun).unwrap();
+                }
             }),
             ("1 unregistered peers are connected, above the limit of 0", |limits| limits.strangers_max = 0),
             ("non-member servers are connected, above the limit", |limits| {

@@ -8,7 +8,9 @@ use core::time::Duration;
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 
+use super::limits::TurnedAway;
 use super::route::Path;
+use crate::status::Diagnostic;
 
 /// The longest address. A DNS name may have 253 characters, but server names are far shorter.
 pub const ADDRESS_LEN_MAX: usize = 200;
@@ -76,6 +78,16 @@ pub trait Link: Clone + Send + Sync + 'static {
 
     /// The next connection that another node opened. One task at a time may wait here.
     fn accept(&self) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
+
+    /// The connections that the transport's own limits have cost since its start. The counts never fall.
+    fn turned_away(&self) -> TurnedAway {
+        TurnedAway::default()
+    }
+
+    /// What the status should say about the transport, such as a proxy's refusal.
+    fn notes(&self) -> Vec<Diagnostic> {
+        Vec::new()
+    }
 }
 
 /// A connection between two nodes. Clones are the same connection; it is closed when the last clone is dropped.

@@ -50,10 +50,12 @@ impl<H: Host> Endpoint<H> {
                     if let Some(entry) = self.links.get(slow) {
                         self.rejected("hello", "overdue", entry.peer);
                     }
+                    self.overload.add(now, 1);
                     self.closed(driver, slow, None);
                 }
                 Err(full) => {
                     self.rejected("link", full.name(), peer);
+                    self.overload.add(now, 1);
                     return connection.close(0);
                 }
             }
@@ -165,6 +167,7 @@ impl<H: Host> Endpoint<H> {
         }
         if let Err(full) = self.links.limits.settle(id, known) {
             self.rejected("link", full.name(), peer);
+            self.overload.add(self.host.now(), 1);
             return self.refuse(driver, id, peer, Refusal::Full);
         }
         let logs = driver.compare_logs(self, peer, hello);

@@ -20,6 +20,7 @@ use super::inbox::{Inbox, LoopEvent, Mailbox};
 use super::last_seen::Remembered;
 use super::links::Links;
 use super::offers::Offers;
+use super::overload::Overload;
 use super::peers::RENEWAL_MIN;
 use super::{Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
@@ -180,6 +181,7 @@ impl<H: Host> Startup<H> {
         let mut endpoint = Endpoint {
             own_bootstrap: bootstrap.iter().filter(|first| !hints.contains(first)).cloned().collect(),
             links: Links::new(ConnectionLimits::new(config.strangers_max)),
+            overload: Overload::default(),
             duplicates: Duplicates::new(me, random.next_u64()),
             book: PeerBook::new(me, own.instance, config.announce_interval.max(RENEWAL_MIN)),
             host,

@@ -12,7 +12,7 @@ use crate::config::Part;
 use crate::connection::attestation::Shows;
 use crate::connection::frame::Refusal;
 use crate::connection::route::Path;
-use crate::connection::transport::Connection as _;
+use crate::connection::transport::{Connection as _, Link as _};
 use crate::endpoint::driver::Status;
 use crate::event::Event;
 use crate::host::Host;
@@ -41,6 +41,8 @@ impl<H: Host> Endpoint<H> {
         }
 
         let now = self.host.now();
+        let mut link_notes = self.host.link().notes();
+        link_notes.extend(self.overload.note(now));
         let hidden_round_age =
             progress.finalized.map(|round| self.freezes_at(now).hidden_age(now, round.age));
         CommonView {
@@ -60,6 +62,7 @@ impl<H: Host> Endpoint<H> {
             unlisted_by: refusing(|reason, _| reason == Refusal::NotListed),
             offers: self.offer_view(),
             path: self.client_path(aggregator),
+            link_notes,
             warnings,
         }
     }
@@ -151,6 +154,7 @@ impl<H: Host> Endpoint<H> {
             unlisted_by: common.unlisted_by,
             offers: common.offers,
             path: common.path,
+            link_notes: common.link_notes,
             ..view
         }
     }

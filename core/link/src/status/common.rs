@@ -7,6 +7,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::attestation::{Clearance, Rejection};
 use zipnet_core::types::id::PeerId;
 
+use super::Diagnostic;
 use super::round::Progress;
 use crate::connection::offer::OfferView;
 use crate::connection::route::Path;
@@ -46,6 +47,8 @@ pub struct CommonView {
     pub offers: OfferView,
     /// The path of a client's link with its aggregator or relay. A reader's may be with a server.
     pub path: Option<Path>,
+    /// The notes on its ports, its proxy and its connection limits.
+    pub link_notes: Vec<Diagnostic>,
     /// Warnings that are already worded.
     pub warnings: Vec<String>,
 }

@@ -25,6 +25,7 @@ pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
     let warnings = view.common().warnings.iter();
     let mut notes =
         Notes(warnings.map(|warning| Diagnostic::new("warning", &[], warning.as_str())).collect());
+    notes.0.extend(view.common().link_notes.iter().cloned());
     if view.common().is_test {
         let text = format!("{TEST_SWITCH} is set, so this node does not protect authors or readers");
         notes.add("test-mode", &[], text);

@@ -77,6 +77,8 @@ pub struct View {
     pub offers: OfferView,
     /// See [`CommonView::path`](super::CommonView::path).
     pub path: Option<Path>,
+    /// See [`CommonView::link_notes`](super::CommonView::link_notes).
+    pub link_notes: Vec<super::Diagnostic>,
     /// The first entry of a server's `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
     /// All entries of that variable, if there are several.
@@ -267,6 +269,7 @@ impl View {
             is_test: false,
             offers: OfferView::default(),
             path: None,
+            link_notes: Vec::new(),
             configured: None,
             listed: Vec::new(),
             standbys: Vec::new(),

@@ -12,6 +12,7 @@ use zipnet_node::config::{Config, Part};
 use zipnet_node::server::kept::{self, Kept, Reason};
 use zipnet_node::status::Status;
 use zipnet_node::world::Address;
+use zipnet_transport::startup::proxy_of;
 use zipnet_world::attestation::Trust;
 use zipnet_world::disk::{Folder, FolderError, PORT};
 use zipnet_world::ground::{GroundError, Resolved, guess_warning};
@@ -119,13 +120,15 @@ async fn ports(
     };
     if let Some(address) = &config.metrics {
         let wanted = addresses::resolve(address).map_err(GroundError::Listen)?;
-        if let Err(error) = observation::listen(&wanted.to_string()).await
+        if let Some(warning) = super::ports::shared_port(config, address) {
+            warn(warning);
+        } else if let Err(error) = observation::listen(&wanted.to_string()).await
             && !will_be_free(&error, wanted, |node| node.metrics_port)
         {
             return Err(NoStart::metrics(address, &error));
         }
     }
-    if config.proxy.is_some() {
+    if proxy_of(config)?.proxy().is_some() {
         // It opens no port.
         return Ok(Address("0.0.0.0:0".to_owned()));
     }
@@ -141,7 +144,7 @@ async fn ports(
         && let Err(reason) = std::net::TcpListener::bind(wanted)
         && reason.kind() == ErrorKind::AddrInUse
     {
-        warn(super::ports::no_tcp(wanted, &reason));
+        warn(addresses::tcp_not_bound(wanted, &reason));
     }
     let saved = std::fs::read_to_string(folder.join(PORT)).ok().and_then(|port| port.trim().parse().ok());
     if let (0, Some(port)) = (wanted.port(), saved) {

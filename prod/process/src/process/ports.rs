@@ -1,60 +1,38 @@
-//! A node's TCP ports: that of its metrics, and that of clients without UDP. Both may have the same number.
-
-use std::io;
-use std::net::SocketAddr;
+//! A node's TCP ports: that of clients without UDP, and that of its metrics.
 
 use zipnet_core::types::id::Role;
-use zipnet_facts::variable::TCP;
 use zipnet_node::config::Config;
+use zipnet_node::world::Address;
+use zipnet_world::addresses;
 use zipnet_world::network::QuicLink;
 
 use super::NoStart;
 use crate::admin::Listening;
 use crate::observation::{self, Observed, pages};
 
-/// The metrics are bound first, because a node must have the port that its operator has named for them.
 pub(super) async fn open(
     config: &Config,
     link: &QuicLink,
     observed: Observed,
     warn: impl Fn(String),
 ) -> Result<Listening, NoStart> {
-    let metrics = match &config.metrics {
-        Some(address) => {
-            Some(observation::listen(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?)
-        }
-        None => None,
-    };
-    let udp = link.local_address().ok();
-    let listening = Listening {
-        udp_port: udp.map(|local| local.port()),
-        metrics_port: metrics
-            .as_ref()
-            .and_then(|listener| listener.local_addr().ok())
-            .map(|local| local.port()),
-    };
-    let is_shared = listening.metrics_port == listening.udp_port;
-
-    let mut shared_links = None;
-    if listens_on_tcp(config)
-        && let Some(address) = udp
-    {
-        let same_number = if is_shared { metrics.as_ref() } else { None };
-        match link.listen_on_tcp(same_number) {
-            Ok(acceptor) if is_shared => shared_links = Some(acceptor),
-            Ok(_) => {}
-            Err(reason) => warn(no_tcp(address, &reason)),
-        }
+    let udp_port = link.local_address().ok().map(|local| local.port());
+    if listens_on_tcp(config) {
+        let failure = link.listen_on_tcp().map_err(|reason| NoStart::failed_to("listen on TCP", &reason))?;
+        failure.into_iter().for_each(&warn);
     }
 
-    let pages = pages().with_state(observed);
-    match (metrics, shared_links) {
-        (Some(metrics), Some(links)) => {
-            drop(tokio::spawn(observation::serve_beside_links(metrics, pages, links)))
-        }
-        (Some(metrics), None) => drop(tokio::spawn(observation::serve(metrics, pages))),
-        (None, _) => {}
+    let mut listening = Listening { udp_port, metrics_port: None };
+    let Some(address) = &config.metrics else { return Ok(listening) };
+    if let Some(warning) = shared_port(config, address) {
+        warn(warning);
+        return Ok(listening);
     }
+
+    let metrics =
+        observation::listen(&address.0).await.map_err(|reason| NoStart::metrics(address, &reason))?;
+    listening.metrics_port = metrics.local_addr().ok().map(|local| local.port());
+    drop(tokio::spawn(observation::serve(metrics, pages().with_state(observed))));
     Ok(listening)
 }
 
@@ -62,10 +40,16 @@ pub(super) fn listens_on_tcp(config: &Config) -> bool {
     config.uses_tcp && config.role() != Role::Client
 }
 
-/// The warning about a TCP port that cannot be bound.
-pub(super) fn no_tcp(address: SocketAddr, reason: &io::Error) -> String {
-    format!(
-        "failed to listen on {address} (TCP): {reason}; members without UDP cannot reach this node. Free that port \
-         before the next start, or set {TCP}=false"
-    )
+/// The warning for metrics at the port of the links. They are then not served, because that port is public.
+pub(super) fn shared_port(config: &Config, metrics: &Address) -> Option<String> {
+    let links = addresses::resolve(&config.listen).ok()?;
+    let wanted = addresses::resolve(metrics).ok()?;
+    let overlaps = links.ip() == wanted.ip() || links.ip().is_unspecified() || wanted.ip().is_unspecified();
+    let is_shared = listens_on_tcp(config) && overlaps && links.port() == wanted.port() && links.port() != 0;
+    is_shared.then(|| {
+        format!(
+            "the metrics are off, because ZIPNET_METRICS={metrics} has the port of ZIPNET_LISTEN: give it another, as \
+             zipnet deployment apply --install does for a folder of an earlier release"
+        )
+    })
 }

@@ -283,7 +283,11 @@ async fn bad_archives_are_named_and_nothing_unverified_is_delivered() {
     };
     let file = network.scratch.path().join("descriptor.json");
     fs::write(&file, descriptor.text()).unwrap();
-    let config = Config::from_descriptor(&file).unwrap().bootstrap(network.nodes[0].peer.parse().unwrap());
+    let config = Config::from_descriptor(&file)
+        .unwrap()
+        .proxy("none")
+        .unwrap()
+        .bootstrap(network.nodes[0].peer.parse().unwrap());
     let config = config.listen("127.0.0.1:0".parse().unwrap()).resume_after(after(&old[0]));
     let config = config.connect_timeout(PATIENCE);
     assert_eq!(read_old(config, &[&stolen, &ended]).await.0, real(1021..=1024));
@@ -330,7 +334,7 @@ fn retention_deletes_the_oldest_files_and_keeps_the_newest() {
     let (scratch, mut log) = (tempfile::tempdir().unwrap(), Vec::new());
     [1, 1025, 2049, 3073].into_iter().for_each(|round| extend(&mut log, round..=round, "real", &[key(9)]));
     let mut writer = write(scratch.path(), &log);
-    let source = Source::new(scratch.path().to_str().unwrap());
+    let source = Source::folder(scratch.path());
     let day = Duration::from_secs(86_400);
     for (age, rounds, first) in
         [(None, None, 0), (Some(day), Some(2049), 0), (None, Some(2048), 1), (Some(Duration::ZERO), None, 3)]
@@ -344,7 +348,7 @@ fn retention_deletes_the_oldest_files_and_keeps_the_newest() {
 #[test]
 fn an_archive_of_format_1_is_read() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fixtures/archive-1");
-    let source = Source::new(folder);
+    let source = Source::folder(folder.as_ref());
     let files = source.index(INSTANCE).unwrap().files(OLD).unwrap();
     let entries =
         files.flat_map(|number| source.file(OLD, number, &PARAMS).unwrap().unwrap().entries().to_vec());

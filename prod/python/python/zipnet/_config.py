@@ -44,7 +44,9 @@ class Config:
     - `send_delay`: the mean number of rounds that a message waits at random. The default is the
       descriptor's, or else 0. A delay or cadence that differs from the descriptor's is an error.
     - `listen`: the local UDP address, by default "[::]:0".
-    - `proxy`: connect only through this proxy, such as "socks5://127.0.0.1:9050" for Tor.
+    - `proxy`: connect only through this proxy, such as "socks5://127.0.0.1:9050" for Tor, or
+      directly with "none". The default is the proxy of `ZIPNET_PROXY`, `all_proxy` or the last
+      `zipnet join`. If those disagree, connecting raises `ConfigError`.
     - `state_dir`: a folder for peer addresses and operator statements.
     - `connect_timeout`: in seconds, by default 30.
     - `tdx_attestation`: present quotes of the TDX guest that the program runs in.

@@ -17,6 +17,7 @@ use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, SECRET_FILE};
+use zipnet_link::config::ProxyChoice;
 use zipnet_node::config::{Build, Config, ConfigError, content_key};
 use zipnet_node::descriptor::{Descriptor, address_hints, parse_statement};
 use zipnet_node::event::Event;
@@ -32,6 +33,7 @@ use super::sign::Key;
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::lock_folder_of;
+use crate::tool::proxy;
 use crate::{files, flags, terminal};
 
 const POLL: Duration = Duration::from_millis(50);
@@ -52,6 +54,7 @@ pub(super) fn command() -> Command {
         .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
         .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
         .arg(secret_flag())
+        .arg(proxy::argument())
         .arg(flags::switch("refresh").help("Afterwards, write the instance's current statements into the descriptor"))
         .arg(flags::switch("force").help("Publish it even if it stops all rounds, or ends the log that the nodes serve"))
         .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
@@ -72,6 +75,7 @@ pub(crate) struct Publication<'a> {
     pub(crate) bootstrap: Option<&'a String>,
     /// The file of a listed secret, for a private instance.
     pub(crate) secret_file: Option<PathBuf>,
+    pub(crate) proxy: ProxyChoice,
     pub(crate) refreshes: bool,
     pub(crate) is_forced: bool,
     pub(crate) within: Duration,
@@ -85,6 +89,7 @@ pub(super) async fn run(matches: &ArgMatches) -> Outcome {
         descriptor: required_path(matches, "descriptor"),
         bootstrap: matches.get_one("bootstrap"),
         secret_file: matches.get_one("secret-file").cloned(),
+        proxy: proxy::choose(matches, None)?,
         refreshes: matches.get_flag("refresh"),
         is_forced: matches.get_flag("force"),
         within: *matches.get_one("within").expect("it has a default"),
@@ -136,8 +141,9 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
             newest_sender.send_modify(|newest| drop(newest.insert(record.log, Arc::clone(record))));
         }
     };
+    let link = node.link.clone();
     let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
-    let mut guard = Guard::new(&descriptor, &statement, records, publication.is_forced);
+    let mut guard = Guard::new(&descriptor, &statement, link, records, publication.is_forced);
     let mut history = HistoryUpdate::new(&handle, publication, &statement, seen_records);
     let (limit, mut only_servers) = (publication.within.saturating_add(guard.delay()), false);
     let publish = async {
@@ -222,7 +228,8 @@ fn reader_config(descriptor: Descriptor, publication: &Publication<'_>) -> Resul
     variables.insert(DESCRIPTOR.to_owned(), publication.descriptor.display().to_string());
     variables.insert(content_key(DESCRIPTOR), descriptor.text());
     variables.extend(publication.bootstrap.map(|peers| (BOOTSTRAP.to_owned(), peers.clone())));
-    let (config, _) = Config::reader_from_env(&variables, Build::CURRENT).map_err(explain)?;
+    let (mut config, _) = Config::reader_from_env(&variables, Build::CURRENT).map_err(explain)?;
+    config.proxy.explicit = Some(publication.proxy.clone());
     Ok(config)
 }
 

@@ -89,6 +89,8 @@ pub(super) struct Board {
     pub(super) round_floor: u32,
     /// What carries the client's link, by the name in its status.
     pub(super) route: Option<String>,
+    /// The client's note that its proxy gives it no connection.
+    pub(super) proxy_failure: Option<String>,
     /// The client's note that its link is too slow.
     pub(super) slow_link: Option<String>,
     /// The client's note that its descriptor has another period than the rounds.
@@ -119,6 +121,7 @@ impl Board {
             save_failure: None,
             round_floor: 1,
             route: None,
+            proxy_failure: None,
             slow_link: None,
             other_period: None,
             started: now,
@@ -146,7 +149,9 @@ impl Board {
         let is_calm = phase.advice().is_empty() && !has_just_joined;
         let unconfirmed = if is_calm { self.conversation.unconfirmed().next() } else { None };
         let alert = self.contradiction.clone().or(unconfirmed.map(|(_, sentence)| sentence));
-        let advice = if phase.advice().is_empty() && has_just_joined {
+        let advice = if let (Some(failure), None) = (&self.proxy_failure, &self.route) {
+            wording::proxy_failure(failure)
+        } else if phase.advice().is_empty() && has_just_joined {
             wording::JUST_JOINED.to_owned()
         } else if !phase.advice().is_empty() && self.slow_link.is_some() && self.may_be_late() {
             format!("{} {}", wording::SLOW_LINK, phase.advice())

@@ -1,110 +1,89 @@
-//! A member's proxy. It is stored in the member's folder, so that a forgotten flag never causes a direct connection, and a
+//! Stores a member's choice of a proxy, so that a forgotten flag or variable never causes a direct connection, and a
 //! service's unit needs no password.
 
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use clap::{Arg, ArgMatches};
-use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
-use zipnet_link::config::{ConfigError, Proxy};
+use zipnet_link::config::ProxyChoice;
 
-use super::{DISCARDS, say};
+use super::folder::MemberFolder;
+use super::{DISCARDS, memberships, say, warn};
 use crate::error::{CliError, Context as _, bail};
-use crate::{files, flags};
+use crate::tool::proxy;
 
-/// It has the URL, and does not exist if the member connects directly.
-const FILE: &str = "proxy";
-/// The value that ends the use of a proxy.
-const NONE: &str = "none";
+/// This file says how the running program connects, which may no longer be the account's choice.
+const IN_USE: &str = "proxy-in-use";
 
-/// What this command says about the proxy.
-pub(super) enum Choice {
-    /// Nothing, so the stored one applies.
-    Unchanged,
-    Direct,
-    Url(String),
+/// How this command's member connects.
+pub(super) struct MemberProxy {
+    pub(super) choice: ProxyChoice,
+    has_flag: bool,
 }
 
 pub(super) fn argument() -> Arg {
-    flags::argument(Variable::named(PROXY).expect("it is in the table")).help(
-        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor. The choice is stored, and `none` \
-         ends it. Pass a URL with a password in ZIPNET_PROXY [default: the last choice, or none]",
+    proxy::argument().help(
+        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor. The choice is stored for all your \
+         zipnet programs, and `none` ends it. Pass a URL with a password in ZIPNET_PROXY [default: the last choice, \
+         ZIPNET_PROXY or all_proxy]",
     )
 }
 
-impl Choice {
-    pub(super) fn read(
-        matches: &ArgMatches,
-        environment: &BTreeMap<String, String>,
-    ) -> Result<Self, CliError> {
-        let inherited = environment.get(PROXY).filter(|url| !url.is_empty());
-        match matches.get_one::<String>(PROXY).or(inherited).map(|url| url.trim()) {
-            None => Ok(Self::Unchanged),
-            Some(NONE) => Ok(Self::Direct),
-            Some(url) => match url.parse::<Proxy>() {
-                Ok(_) => Ok(Self::Url(url.to_owned())),
-                Err(mistake) => Err(CliError::config([about_proxy(&mistake)])),
-            },
-        }
+/// Whether the member has named a proxy for this program in particular.
+pub(super) fn is_given(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> bool {
+    matches.contains_id(PROXY) || environment.get(PROXY).is_some_and(|url| !url.is_empty())
+}
+
+impl MemberProxy {
+    pub(super) fn choose(matches: &ArgMatches, folder: &Path) -> Result<Self, CliError> {
+        let choice = proxy::choose(matches, Some(folder))?;
+        Ok(Self { choice, has_flag: matches.contains_id(PROXY) })
     }
 
-    /// Stores the choice, and returns the URL that applies from now on. A running program cannot follow a change.
-    pub(super) fn settle(&self, folder: &Path, is_running: bool) -> Result<Option<String>, CliError> {
-        let wanted = match self {
-            Self::Unchanged => return stored(folder),
-            Self::Direct => None,
-            Self::Url(url) => Some(url.clone()),
-        };
-        if stored(folder).is_ok_and(|stored| stored == wanted) {
-            return Ok(wanted);
-        }
-        if is_running {
+    /// Fails unless the program that runs in this folder connects as chosen, because it cannot follow a change.
+    pub(super) fn check_running(&self, folder: &Path) -> Result<(), CliError> {
+        let in_use = zipnet_transport::proxy::read(&folder.join(IN_USE))
+            .map_or(Ok(ProxyChoice::Direct), |it| it.choice);
+        if in_use.as_ref() != Ok(&self.choice) {
             bail!(
-                "zipnet join is running, and does not connect as you have asked: stop it first,\nor update its service \
-                 with --install-service.\n{DISCARDS}"
+                "zipnet join is running, and does not connect as you have chosen: stop it first,\nor update its \
+                 service with --install-service.\n{DISCARDS}"
             );
         }
+        Ok(())
+    }
 
-        let path = folder.join(FILE);
-        match &wanted {
-            Some(url) => files::replace_privately(folder, &path, &format!("{url}\n")),
-            None => std::fs::remove_file(&path),
+    /// Without a flag, a failure is only a warning: a member who leaves can be identified, so a full disk must not stop it.
+    pub(super) fn store(&self, folder: &Path) -> Result<(), CliError> {
+        match proxy::store(&self.choice, folder).context("failed to store the choice of a proxy") {
+            Err(error) if !self.has_flag => warn(&error.to_string()),
+            stored => stored?,
         }
-        .path_context("failed to store the choice of a proxy in", &path)?;
-        Ok(wanted)
-    }
-}
-
-/// Tells the member that it uses this proxy.
-pub(super) fn announce(url: &str) {
-    if let Ok(proxy) = url.parse::<Proxy>() {
-        say(&format!(
-            "This program connects only through the proxy {proxy}, also at later starts, until you pass --proxy {NONE}."
-        ));
-    }
-}
-
-/// A file that cannot be used is an error, and never means a direct connection.
-pub(super) fn stored(folder: &Path) -> Result<Option<String>, CliError> {
-    let path = folder.join(FILE);
-    if path.symlink_metadata().is_err_and(|reason| reason.kind() == ErrorKind::NotFound) {
-        return Ok(None);
+        Ok(())
     }
 
-    let advice = format!("pass --proxy with a URL, or with {NONE}");
-    let url = zipnet_input::text(&path, zipnet_input::FILE_BYTES_MAX)
-        .path_context("failed to read", &path)
-        .advice(&advice)?;
-    url.parse::<Proxy>()
-        .map_err(|mistake| about_proxy(&mistake))
-        .path_context("failed to use", &path)
-        .advice(&advice)?;
-    Ok(Some(url.trim().to_owned()))
-}
+    /// Notes the choice for [`Self::check_running`].
+    pub(super) fn begin_use(&self, folder: &MemberFolder) {
+        if let Err(reason) = zipnet_transport::proxy::write(&folder.path().join(IN_USE), &self.choice) {
+            warn(&format!("failed to write {reason}"));
+        }
+    }
 
-/// The URL may also have come from the flag or the file.
-fn about_proxy(mistake: &ConfigError) -> String {
-    mistake.to_string().replace(PROXY, "the proxy")
+    pub(super) fn announce(&self, environment: &BTreeMap<String, String>) {
+        let choice = match &self.choice {
+            ProxyChoice::Through(proxy) => format!(
+                "Your zipnet programs connect only through the proxy {proxy}, also at later starts, until you pass \
+                 --proxy none to zipnet join."
+            ),
+            ProxyChoice::Direct if self.has_flag => {
+                "No proxy is stored, so the operators see your network address.".to_owned()
+            }
+            ProxyChoice::Direct => return,
+        };
+        let has_others = memberships::all(environment).len() > 1;
+        let others =
+            if has_others { " Another membership that runs now follows at its next start." } else { "" };
+        say(&format!("{choice}{others}"));
+    }
 }

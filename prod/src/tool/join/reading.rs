@@ -1,18 +1,17 @@
-//! What another command needs to read a private instance as its member.
+//! What other commands need to know about the user's memberships.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use zipnet_node::descriptor::Descriptor;
 
-use super::{folder, memberships, proxy};
+use super::{folder, memberships};
 use crate::error::CliError;
 
 /// A membership, as a reader uses it.
 pub(in crate::tool) struct MemberAccess {
     pub(in crate::tool) secret: String,
-    /// The secret tells the nodes who reads, so it must take the same route as the member's client.
-    pub(in crate::tool) proxy: Option<String>,
+    pub(in crate::tool) folder: PathBuf,
     pub(in crate::tool) client_folder: PathBuf,
 }
 
@@ -25,9 +24,15 @@ pub(in crate::tool) fn member_access(
         folder::joined_with(path)
             .is_ok_and(|own| own.is_some_and(|own| own.fingerprint() == descriptor.fingerprint()))
     };
-    let Some(path) = memberships::all(environment).into_iter().map(|it| it.folder).find(is_joined) else {
+    let Some(path) = member_folders(environment).find(is_joined) else {
         return Ok(None);
     };
     let (secret, _) = folder::read_identity(&path)?;
-    Ok(Some(MemberAccess { secret, proxy: proxy::stored(&path)?, client_folder: path.join(folder::CLIENT) }))
+    Ok(Some(MemberAccess { secret, client_folder: path.join(folder::CLIENT), folder: path }))
+}
+
+pub(in crate::tool) fn member_folders(
+    environment: &BTreeMap<String, String>,
+) -> impl Iterator<Item = PathBuf> + use<> {
+    memberships::all(environment).into_iter().map(|membership| membership.folder)
 }

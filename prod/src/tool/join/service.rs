@@ -6,7 +6,9 @@ use std::path::{Path, PathBuf};
 
 use tokio::process::Command;
 use zipnet::PeerId;
+use zipnet_facts::variable::PROXY;
 use zipnet_transport::http;
+use zipnet_transport::proxy::{self, ALL_PROXY};
 
 use crate::error::{CliError, Context as _, bail};
 use crate::files;
@@ -43,7 +45,7 @@ pub(super) async fn install(
     if !variables.is_empty() {
         let names = Vec::from_iter(variables.into_keys()).join(", ");
         super::say(&format!(
-            "The service fetches archives with these variables of your shell: {names}. They do not apply to links, or with --proxy."
+            "The service fetches archives with these variables of your shell: {names}. They do not apply to links, or with a chosen proxy."
         ));
     }
     Ok(name)
@@ -98,7 +100,11 @@ fn unit(
     arguments: &[PathBuf],
     variables: &BTreeMap<&str, OsString>,
 ) -> Result<String, CliError> {
-    let environment = environment_lines(variables)?;
+    let mut environment = environment_lines(variables)?;
+    // This command has stored or overruled the shell's choice, which systemd may have imported.
+    for name in ALL_PROXY.into_iter().chain([PROXY]).filter(|name| proxy::variable(name).is_some()) {
+        environment.push_str(&format!("UnsetEnvironment={name}\n"));
+    }
     let words = [program].into_iter().chain(arguments.iter().map(PathBuf::as_path)).map(quoted);
     let command = words.collect::<Result<Vec<_>, _>>()?.join(" ");
     Ok(format!(
@@ -172,12 +178,12 @@ mod tests {
     #[test]
     fn a_unit_has_only_the_shells_proxy() {
         let with = |name, value: &str| unit(Path::new("/zipnet"), &[], &[(name, value.into())].into());
-        let text = with("all_proxy", "socks5h://me:%40@proxy:1").unwrap();
-        assert!(text.contains("\nEnvironment=\"all_proxy=socks5h://me:%%40@proxy:1\"\n"), "{text}");
+        let text = with("https_proxy", "socks5h://me:%40@proxy:1").unwrap();
+        assert!(text.contains("\nEnvironment=\"https_proxy=socks5h://me:%%40@proxy:1\"\n"), "{text}");
         assert!(text.contains("\nUnsetEnvironment=no_proxy\n"), "{text}");
-        assert!(!with("no_proxy", "localhost").unwrap().contains("UnsetEnvironment"));
-        let error = with("all_proxy", "password\nExecStartPre=b").unwrap_err().to_string();
-        assert!(error.starts_with("all_proxy") && !error.contains("password"), "{error}");
+        assert!(!with("no_proxy", "localhost").unwrap().contains("UnsetEnvironment=http"));
+        let error = with("https_proxy", "password\nExecStartPre=b").unwrap_err().to_string();
+        assert!(error.starts_with("https_proxy") && !error.contains("password"), "{error}");
     }
 
     #[test]

@@ -7,7 +7,8 @@ use clap::{Arg, ArgMatches};
 use zipnet::Config;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{DESCRIPTOR, Holds, LISTEN, Origin, PROXY, SECRET, STATE_DIR};
+use zipnet_facts::variable::{DESCRIPTOR, Holds, LISTEN, Origin, SECRET, STATE_DIR};
+use zipnet_link::config::ProxyChoice;
 use zipnet_node::config::content_key;
 use zipnet_node::descriptor::{ClientSettings, Descriptor};
 
@@ -46,11 +47,11 @@ impl Settings {
         descriptor: &Descriptor,
         folder: &MemberFolder,
         secret: &str,
-        proxy: Option<&str>,
+        proxy: &ProxyChoice,
     ) -> Result<Config, CliError> {
         let path = folder.client();
         let state = path.to_str().ok_or_else(|| format!("the path {} is not UTF-8", path.display()))?;
-        self.load(descriptor, &[(SECRET, secret), (STATE_DIR, state), (PROXY, proxy.unwrap_or_default())])
+        Ok(self.load(descriptor, &[(SECRET, secret), (STATE_DIR, state)])?.proxy(&proxy.danger_text())?)
     }
 
     fn load(&self, descriptor: &Descriptor, own: &[(&str, &str)]) -> Result<Config, CliError> {

@@ -11,19 +11,21 @@ use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     ATTESTATION, BOOTSTRAP, COLLATERAL, DESCRIPTOR, INSTANCE, LAYOUT, MANIFEST, MAX_MESSAGE_BYTES,
-    MIN_SERVERS, NUM_SLOTS, PROXY, RELEASE_KEY, ROW_BYTES, SECRET, SECRET_FILE, SERVERS, SLOT_BYTES,
-    STATE_DIR, TAG_LEN, TCP, UNIVERSE,
+    MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SECRET, SECRET_FILE, SERVERS, SLOT_BYTES, STATE_DIR,
+    TAG_LEN, TCP, UNIVERSE,
 };
+use zipnet_node::config::content_key;
+use zipnet_node::descriptor::Descriptor;
 use zipnet_reader::Positions;
 use zipnet_transport::addresses::instance_folder;
 
 use crate::error::{CliError, Outcome};
-use crate::tool::{join, node};
+use crate::tool::{join, node, proxy};
 use crate::{flags, terminal};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine. Only a private
 /// instance needs their secret and state folder.
-const READ: [&str; 18] = [
+const READ: [&str; 17] = [
     DESCRIPTOR,
     INSTANCE,
     UNIVERSE,
@@ -41,7 +43,6 @@ const READ: [&str; 18] = [
     RELEASE_KEY,
     COLLATERAL,
     TCP,
-    PROXY,
 ];
 
 /// Adds the flags of a reader. `from` is the help of `--from`.
@@ -58,6 +59,7 @@ pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
     }
     let secret_file = Variable::named(SECRET_FILE).expect("it is in the table");
     command
+        .arg(proxy::argument())
         .arg(flags::argument(secret_file).help(
             "Secret of a member or a listed reader, for a private instance; the variable is ZIPNET_SECRET_FILE \
              [default: that of your membership]",
@@ -130,42 +132,76 @@ pub(super) fn checked_config(
     {
         terminal::to_stderr("warning: --bootstrap is not set, so this reader has no node to contact");
     }
-    let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
     let mut variables = variables(matches, environment);
+    let access = match load_descriptor(&mut variables) {
+        Some(descriptor) if descriptor.is_private && !is_offline => {
+            PrivateAccess::find(&descriptor, matches, environment)?
+        }
+        Some(_) | None => PrivateAccess::default(),
+    };
     variables
         .extend(matches.get_one::<String>(SECRET_FILE).map(|path| (SECRET_FILE.to_owned(), path.clone())));
-    let plain = config(&variables, matches).map_err(explain)?;
-    if is_offline {
-        return Ok(plain);
-    }
-    let Some(descriptor) = plain.private_descriptor() else { return Ok(plain) };
+    variables.extend(access.secret);
 
-    let mut folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
-    if variables.contains_key(SECRET_FILE) {
-        return Ok(plain.client_folders(folders));
+    let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
+    let config = config(&variables, matches).map_err(explain)?.client_folders(access.client_folders);
+    let proxy = proxy::choose(matches, access.member_folder.as_deref())?;
+    config.proxy(&proxy.danger_text()).map_err(explain)
+}
+
+/// Reads the descriptor's file into the variables, because a pipe can be read only once. Any mistake is left to the
+/// configuration, which reports it with the others.
+fn load_descriptor(variables: &mut BTreeMap<String, String>) -> Option<Descriptor> {
+    let text = zipnet_input::verbatim(variables.get(DESCRIPTOR)?).ok()?;
+    let descriptor = Descriptor::parse(&text).ok();
+    variables.insert(content_key(DESCRIPTOR), text);
+    descriptor
+}
+
+/// How a reader gets at a private instance.
+#[derive(Default)]
+struct PrivateAccess {
+    /// The variable with its secret, unless the flag names one.
+    secret: Option<(String, String)>,
+    /// Where a client may run through which it can read.
+    client_folders: Vec<PathBuf>,
+    member_folder: Option<PathBuf>,
+}
+
+impl PrivateAccess {
+    fn find(
+        descriptor: &Descriptor,
+        matches: &ArgMatches,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<Self, CliError> {
+        let client_folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
+        let mut access = Self { client_folders, ..Self::default() };
+        if matches.contains_id(SECRET_FILE) {
+            return Ok(access);
+        }
+
+        if let Some((name, value)) =
+            [SECRET_FILE, SECRET].into_iter().find_map(|name| environment.get_key_value(name))
+        {
+            access.secret = Some((name.clone(), value.clone()));
+        } else if let Some(member) = join::member_access(descriptor, environment)? {
+            access.secret = Some((SECRET.to_owned(), member.secret));
+            access.client_folders.push(member.client_folder);
+            access.member_folder = Some(member.folder);
+        } else if let Ok(parent) = instance_folder(environment, descriptor.operators.instance().name()) {
+            access.client_folders.extend(node::folders(&parent));
+        }
+        Ok(access)
     }
-    if let Some(secret) = [SECRET_FILE, SECRET].into_iter().find_map(|name| environment.get_key_value(name)) {
-        variables.insert(secret.0.clone(), secret.1.clone());
-    } else if let Some(member) = join::member_access(descriptor, environment)? {
-        variables.insert(SECRET.to_owned(), member.secret);
-        variables.entry(PROXY.to_owned()).or_insert(member.proxy.unwrap_or_default());
-        folders.push(member.client_folder);
-    } else if let Ok(parent) = instance_folder(environment, descriptor.operators.instance().name()) {
-        folders.extend(node::folders(&parent));
-    }
-    Ok(config(&variables, matches).map_err(explain)?.client_folders(folders))
 }
 
 /// The values of the variables that a reader uses, from their flags or the environment.
-pub(super) fn variables(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-) -> BTreeMap<String, String> {
+fn variables(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> BTreeMap<String, String> {
     let value = |name: &str| matches.get_one::<String>(name).or_else(|| environment.get(name)).cloned();
     READ.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
 }
 
-pub(super) fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
+fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
     let mut config = Config::from_variables(variables)?;
     if let Some(address) = matches.get_one::<SocketAddr>("listen") {
         config = config.listen(*address);

@@ -117,14 +117,14 @@ async fn run_network(
     }
     terminal::to_stderr(&format!("descriptor: {}", path.display()));
     terminal::to_stderr(&format!(
-        "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --descriptor {}",
+        "try this in another terminal:\n    zipnet publish --state-dir {} hello\n    zipnet nodes --state-dir {} --watch\n    zipnet tail --proxy none --descriptor {}",
         quoted(&network.folder("client-1")),
         quoted(&network.folder("server-1")),
         quoted(&path)
     ));
     let clients = nodes.iter().filter(|node| node.name.starts_with("client"));
     let clients: Vec<_> = clients.map(|node| (node.name.clone(), node.folder.clone())).collect();
-    let (config, folder) = (Config::from_descriptor(&path)?, network.folder("member"));
+    let (config, folder) = (Config::from_descriptor(&path)?.proxy("none")?, network.folder("member"));
     let config =
         config.listen(SocketAddr::from((Ipv4Addr::LOCALHOST, 0))).state_dir(&network.folder("reader"));
     let mut reader = Reader::connect(config.clone()).await?;

@@ -15,6 +15,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use zipnet::Position;
 use zipnet_core::archive::HEADER;
+use zipnet_link::config::ProxyChoice;
 use zipnet_reader::layout::{SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 use zipnet_transport::archive::Source;
@@ -100,7 +101,8 @@ fn a_download_that_trickles_ends_at_its_time_limit() {
     let (scratch, all) = small_archive();
     let Some((_nginx, address)) = nginx(scratch.path(), "limit_rate 20;") else { return };
     let (name, time) = (file_name(all[0].parts().0, 0, SEALED), Duration::from_secs(2));
-    let fetched = Source::new(&format!("http://{address}")).fetch(&name, Limits { bytes: u64::MAX, time });
+    let fetched = Source::new(&format!("http://{address}"), &ProxyChoice::Direct)
+        .fetch(&name, Limits { bytes: u64::MAX, time });
     assert!(matches!(fetched, Err(FetchError::Unavailable { .. })), "{fetched:?}");
 }
 
@@ -116,8 +118,11 @@ fn a_proxy_is_used_and_never_bypassed() {
     let socks = TcpListener::bind((own_host(), 0)).unwrap();
     let socks_address = socks.local_addr().unwrap();
     read(&format!("http://{address}"), "ALL_PROXY", format!("gopher://{socks_address}"))
-        .assert_code(1)
+        .assert_code(78)
         .assert_stderr("ALL_PROXY is invalid");
+    read(&format!("http://{address}"), "http_proxy", format!("gopher://{socks_address}"))
+        .assert_code(1)
+        .assert_stderr("is invalid");
     assert_eq!(log(), "");
 
     // nginx serves a request in absolute form itself, and no resolver knows this host.

@@ -36,7 +36,7 @@ pub(super) fn pins() -> String {
 /// Writes two logs with these rounds, and returns the position of each record. All have the message of a fixture.
 pub(super) fn write_archive(folder: &Path, rounds: impl Iterator<Item = u64> + Clone) -> Vec<Position> {
     let (params, keys) = (RoundParams::DEFAULT, keys());
-    let fixture = Source::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/archive-1"));
+    let fixture = Source::folder(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/archive-1").as_ref());
     let model = fixture.file(LogId([1; 32]), 0, &params).unwrap().unwrap().entries()[0]
         .open(&params, &Strict)
         .unwrap();

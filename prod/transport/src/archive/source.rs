@@ -7,7 +7,7 @@ use std::{fmt, fs, io};
 use zipnet_core::archive::{File, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
-use zipnet_link::config::Proxy;
+use zipnet_link::config::ProxyChoice;
 use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name};
 use zipnet_reader::{FetchError, Limits};
 
@@ -26,21 +26,23 @@ pub struct Source {
 }
 
 impl Source {
-    /// The archive at an `http://` or `https://` URL, or else in a folder.
+    /// The archive at an `http://` or `https://` URL, which is fetched as the reader has chosen, or else in a folder.
     #[must_use]
-    pub fn new(location: &str) -> Self {
+    pub fn new(location: &str, proxy: &ProxyChoice) -> Self {
         let is_http = |scheme: &str| ["http", "https"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
         let is_url = location.split_once("://").is_some_and(|(scheme, _)| is_http(scheme));
-        let client =
-            is_url.then(|| Client::new("zipnet", None, false, Limits::patient(0).time).silence(SILENCE));
+        let client = is_url.then(|| {
+            Client::new("zipnet", None, false, Limits::patient(0).time)
+                .silence(SILENCE)
+                .through(proxy.clone())
+        });
         Self { location: location.to_owned(), client }
     }
 
-    /// Fetches a URL only through this proxy, if there is one.
+    /// The archive in a folder.
     #[must_use]
-    pub fn through(self, proxy: Option<&Proxy>) -> Self {
-        let Some(proxy) = proxy else { return self };
-        Self { client: self.client.map(|client| client.through(proxy.clone())), ..self }
+    pub fn folder(path: &Path) -> Self {
+        Self { location: path.to_string_lossy().into_owned(), client: None }
     }
 
     /// Fetches the index.

@@ -13,7 +13,6 @@ use futures_util::stream::FuturesUnordered;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zipnet_core::types::id::PeerId;
-use zipnet_link::config::Proxy;
 use zipnet_link::connection::route::{Route, UDP_HEAD_START};
 use zipnet_link::connection::transport::{Address, Connection as _};
 
@@ -25,8 +24,6 @@ const HEAD_START: Duration = Duration::from_millis(250);
 /// The maximum number of addresses dialled for one name.
 const ADDRESSES_MAX: usize = 8;
 const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHAKE_TIMEOUT.as_millis() / 2);
-/// How long a proxy may take to reach a node. An anonymizing network first has to build a path.
-const PROXY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The error is the operator's message.
 type Dialled = Result<QuicConnection, String>;
@@ -51,9 +48,8 @@ impl Dial<'_> {
         self.wanted.is_empty() || self.wanted.contains(&connection.peer())
     }
 
-    async fn through(&self, proxy: &Proxy) -> Dialled {
-        let stream = timeout(PROXY_TIMEOUT, proxy::connect(proxy, self.address)).await;
-        let stream = stream.map_err(|_| format!("the proxy {proxy} gave {}", no_answer(PROXY_TIMEOUT)))??;
+    async fn through(&self, connector: &proxy::Connector) -> Dialled {
+        let stream = connector.connect(self.address).await?;
         self.tunnel(stream, Route::Proxy).await
     }
 

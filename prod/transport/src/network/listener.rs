@@ -2,28 +2,28 @@
 
 use core::time::Duration;
 use std::io;
-use std::net::{Ipv6Addr, SocketAddr};
-use std::sync::Arc;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-use socket2::{SockRef, Socket, Type};
+use socket2::Type;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
-use zipnet_link::connection::limits;
+use zipnet_link::connection::limits::{self, Progress, TurnedAway};
 use zipnet_link::connection::route::{Route, TcpLimits};
 
 use super::old_peers::OldPeers;
 use super::tunnel::Tunnels;
 use super::waiting::Waiting;
-use super::{HANDSHAKE_TIMEOUT, Limits, QuicConnection, TUNNEL_HANDSHAKE_TIMEOUT, socket_for};
+use super::{HANDSHAKE_TIMEOUT, Limits, QuicConnection, TUNNEL_HANDSHAKE_TIMEOUT, lock, socket_for};
 
 /// The hard limit on connections over UDP. It leaves room for opening and closing ones above the number that
 /// [`zipnet_link::connection::limits`] lets the node keep.
 const CONNECTIONS_MAX: usize = 2 * limits::CONNECTIONS_MAX;
 /// With this many pending handshakes, new peers must first validate their address with a QUIC retry.
 const HANDSHAKES_BEFORE_RETRY: usize = 64;
-/// The maximum number of pending handshakes. At the limit, a new one evicts a slow one.
+/// The maximum number of pending handshakes.
 const HANDSHAKES_MAX: usize = 1_024;
 /// The maximum number of pending handshakes from one network address.
 const HANDSHAKES_PER_ADDRESS: usize = HANDSHAKES_MAX / 4;
@@ -39,11 +39,11 @@ pub(super) struct Listener {
     accepted: mpsc::Sender<QuicConnection>,
     limits: Limits,
     pub(super) old_peers: Arc<OldPeers>,
+    pub(super) turned_away: Arc<Mutex<TurnedAway>>,
 }
 
-/// Takes TCP connections for a node. Clones share the limits.
-#[derive(Clone)]
-pub struct TcpAcceptor {
+/// Takes TCP connections for a node.
+pub(super) struct TcpAcceptor {
     listener: Listener,
     tunnels: Arc<Tunnels>,
     /// Each connection holds a permit.
@@ -53,17 +53,20 @@ pub struct TcpAcceptor {
 
 impl Listener {
     pub(super) fn new(accepted: mpsc::Sender<QuicConnection>, limits: Limits) -> Self {
+        let turned_away = Arc::default();
         Self {
-            handshakes: Waiting::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS),
+            handshakes: Waiting::new(HANDSHAKES_MAX, HANDSHAKES_PER_ADDRESS, Arc::clone(&turned_away)),
             accepted,
             limits,
             old_peers: Arc::default(),
+            turned_away,
         }
     }
 
     pub(super) async fn accept_udp(self, endpoint: quinn::Endpoint) {
         while let Some(incoming) = endpoint.accept().await {
             if endpoint.open_connections() >= CONNECTIONS_MAX {
+                lock(&self.turned_away).refused += 1;
                 incoming.refuse();
                 continue;
             }
@@ -72,7 +75,7 @@ impl Listener {
                 drop(incoming.retry());
                 continue;
             }
-            let Some(place) = self.handshakes.enter(incoming.remote_address().ip()) else {
+            let Some(place) = self.handshakes.enter(incoming.remote_address().ip(), Progress::Begun) else {
                 incoming.refuse();
                 continue;
             };
@@ -92,40 +95,42 @@ impl Listener {
 }
 
 impl TcpAcceptor {
-    /// The first byte of every tunnel, which is that of a TLS handshake. No HTTP request begins with it.
-    pub const FIRST_BYTE: u8 = 0x16;
-
     pub(super) fn new(listener: Listener, tunnels: Arc<Tunnels>, limits: TcpLimits) -> Self {
         let files = Arc::new(Semaphore::new(limits.connections));
-        let unregistered = Waiting::new(limits.unregistered, limits.unregistered_per_origin);
+        let turned_away = Arc::clone(&listener.turned_away);
+        let unregistered = Waiting::new(limits.unregistered, limits.unregistered_per_origin, turned_away);
         Self { listener, tunnels, files, unregistered }
     }
 
     pub(super) async fn accept_all(self, port: TcpListener) {
         loop {
             match port.accept().await {
-                Ok((stream, _)) => self.accept(stream),
+                Ok((stream, _)) => drop(self.admit(stream).map(tokio::spawn)),
                 Err(_) => tokio::time::sleep(ACCEPT_RETRY).await,
             }
         }
     }
 
-    /// Serves a connection in a task of its own, or closes it at once if there is no room.
-    pub fn accept(&self, stream: TcpStream) {
-        drop(self.admit(stream).map(tokio::spawn));
-    }
-
+    /// The work that serves a connection. `None` closes it at once, because there is no room.
     fn admit(&self, stream: TcpStream) -> Option<impl Future<Output = Option<()>> + use<>> {
         let from = stream.peer_addr().ok()?.ip();
-        let pending = self.listener.handshakes.enter(from)?;
-        let unregistered = Arc::new(self.unregistered.enter(from)?);
-        let file = Arc::clone(&self.files).try_acquire_owned().ok()?;
+        let pending = self.listener.handshakes.enter(from, Progress::Silent)?;
+        let unregistered = Arc::new(self.unregistered.enter(from, Progress::Silent)?);
+        let Ok(file) = Arc::clone(&self.files).try_acquire_owned() else {
+            lock(&self.listener.turned_away).refused += 1;
+            return None;
+        };
 
         let Listener { accepted, limits, old_peers, .. } = self.listener.clone();
         let (tunnels, place) = (Arc::clone(&self.tunnels), Arc::downgrade(&unregistered));
         let serve = async move {
+            let on_hello = || {
+                pending.begin();
+                place.upgrade().inspect(|place| place.begin());
+            };
             let handshake = async {
-                let result = timeout(TUNNEL_HANDSHAKE_TIMEOUT, tunnels.accept(stream)).await.ok()?;
+                let result =
+                    timeout(TUNNEL_HANDSHAKE_TIMEOUT, tunnels.accept(stream, on_hello)).await.ok()?;
                 if let Some(failure) = result.as_ref().err().and_then(|error| error.get_ref()?.downcast_ref())
                 {
                     old_peers.examine(failure);
@@ -148,12 +153,6 @@ impl TcpAcceptor {
     }
 }
 
-impl core::fmt::Debug for TcpAcceptor {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        f.debug_struct("TcpAcceptor").finish_non_exhaustive()
-    }
-}
-
 /// Raises this process's limit of open files as far as that is useful and allowed, and returns what fits into it.
 pub(super) fn tcp_limits() -> io::Result<TcpLimits> {
     let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
@@ -162,34 +161,10 @@ pub(super) fn tcp_limits() -> io::Result<TcpLimits> {
     Ok(TcpLimits::new(if is_raised { wanted } else { soft }))
 }
 
-/// Binds a TCP port. `own` is another listener of this process with the same port number, and keeps its connections.
-///
-/// `None` if `own` already gets every connection to `address`.
-pub(super) fn bind_tcp(address: SocketAddr, own: Option<&TcpListener>) -> io::Result<Option<TcpListener>> {
-    let own_ip = own.map(TcpListener::local_addr).transpose()?.map(|own| own.ip());
-    let own_has_ipv4 = own_ip.is_some_and(|ip| ip.is_unspecified());
-    let own_has_ipv6 = own_ip == Some(Ipv6Addr::UNSPECIFIED.into());
-    if own_ip == Some(address.ip()) || if address.is_ipv4() { own_has_ipv4 } else { own_has_ipv6 } {
-        return Ok(None);
-    }
-
+pub(super) fn bind_tcp(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = socket_for(address, Type::STREAM)?;
-    if own_has_ipv4 {
-        socket.set_only_v6(true)?;
-    }
     socket.set_reuse_address(true)?;
-    let listen = |socket: &Socket| socket.bind(&address.into()).and_then(|()| socket.listen(TCP_BACKLOG));
-    match own.map(SockRef::from) {
-        // Linux lets a wildcard address overlap a specific one only while both sockets have this option.
-        Some(own) if address.ip().is_unspecified() => {
-            own.set_reuse_port(true)?;
-            socket.set_reuse_port(true)?;
-            let listening = listen(&socket);
-            own.set_reuse_port(false)?;
-            socket.set_reuse_port(false)?;
-            listening?;
-        }
-        Some(_) | None => listen(&socket)?,
-    }
-    TcpListener::from_std(socket.into()).map(Some)
+    socket.bind(&address.into())?;
+    socket.listen(TCP_BACKLOG)?;
+    TcpListener::from_std(socket.into())
 }

@@ -1,81 +1,237 @@
 //! Opens a stream to a node through a proxy, which also resolves the node's name.
 
-use core::convert::Infallible;
-use core::error::Error;
-use core::future::{Ready, ready};
-use core::task::{Context, Poll};
+use core::time::Duration;
+use std::sync::Mutex;
 
-use hyper_util::client::legacy::connect::proxy::{SocksV5, Tunnel};
+use hyper::ext::ReasonPhrase;
+use hyper::header::{HOST, PROXY_AUTHORIZATION};
+use hyper::{Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
-use tower_service::Service;
-use ureq::http::{HeaderValue, Uri};
+use tokio::time::{Instant, timeout};
+use tokio_socks::tcp::Socks5Stream;
+use ureq::http::uri::Authority;
 use zipnet_link::config::{Proxy, ProxyProtocol};
 use zipnet_link::connection::transport::Address;
+use zipnet_link::status::Diagnostic;
 
+use super::lock;
 use crate::http::basic_authorization;
+use crate::proxy::Isolation;
 
-/// The error is the operator's message, and never has the password.
-pub(super) async fn connect(proxy: &Proxy, address: &Address) -> Result<TcpStream, String> {
-    let stream = TcpStream::connect(proxy.address).await;
-    let stream =
-        stream.map_err(|reason| format!("the proxy {proxy} does not answer ({reason}): is it running?"))?;
+/// How long a proxy may take to reach a node. An anonymizing network first has to build a path.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the status shows a failure that has not recurred. A dial is repeated sooner.
+const FAILURE_SHOWN: Duration = Duration::from_secs(45);
+/// How much of an HTTP proxy's own text is shown.
+const REASON_LEN_MAX: usize = 80;
 
-    request(proxy, stream, address).await.map_err(|reason| {
-        let mut reason = reason.to_string();
-        // The library has one text for every disagreement about authentication.
-        if proxy.credentials.is_none() && reason.contains("user/pass") {
-            "it needs a user and password".clone_into(&mut reason);
-        }
-        format!("the proxy {proxy} made no connection ({reason}): check its kind and password, and the node's TCP port")
-    })
+/// One client's use of a proxy.
+pub(super) struct Connector {
+    proxy: Proxy,
+    isolation: Isolation,
+    shown: Mutex<Option<ShownFailure>>,
 }
 
-async fn request(
-    proxy: &Proxy,
-    stream: TcpStream,
-    address: &Address,
-) -> Result<TcpStream, Box<dyn Error + Send + Sync>> {
-    // A peer may have sent the address, so it is parsed before it becomes part of a request.
-    let node = Uri::builder().scheme("https").authority(address.0.as_str()).path_and_query("/").build()?;
-    let (location, connector) = (Uri::default(), Connected(Some(stream)));
-
-    let stream = match (proxy.protocol, proxy.credentials.clone()) {
-        (ProxyProtocol::Socks5, None) => call(SocksV5::new(location, connector), node).await?,
-        (ProxyProtocol::Socks5, Some((user, password))) => {
-            call(SocksV5::new(location, connector).with_auth(user, password), node).await?
-        }
-        (ProxyProtocol::Http, None) => call(Tunnel::new(location, connector), node).await?,
-        (ProxyProtocol::Http, Some((user, password))) => {
-            let authorization = basic_authorization(format!("{user}:{password}").as_bytes());
-            call(Tunnel::new(location, connector).with_auth(HeaderValue::try_from(authorization)?), node)
-                .await?
-        }
-    };
-    Ok(stream)
+/// The failure that the status shows. It stays with one address, so that the text does not change at every dial.
+struct ShownFailure {
+    address: Address,
+    text: String,
+    /// Whether the cause may be a single node, which matters less than a refusal.
+    is_about_node: bool,
+    at: Instant,
 }
 
-async fn call<S>(mut service: S, node: Uri) -> Result<TcpStream, S::Error>
-where
-    S: Service<Uri, Response = TokioIo<TcpStream>>,
-{
-    core::future::poll_fn(|context| service.poll_ready(context)).await?;
-    Ok(service.call(node).await?.into_inner())
+/// Why a proxy gave no stream.
+enum Failure {
+    Unreachable(std::io::Error),
+    Timeout,
+    /// It wants other credentials. This and the next two hold its answer.
+    Unauthorized(String),
+    Forbidden(String),
+    /// It has tried, and has not reached the node.
+    NoNode(String),
+    /// It does not speak the protocol of its URL.
+    Garbled(String),
 }
 
-/// A connector that hands out an open stream, whatever it is asked for.
-struct Connected(Option<TcpStream>);
-
-impl Service<Uri> for Connected {
-    type Response = TokioIo<TcpStream>;
-    type Error = Infallible;
-    type Future = Ready<Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
+impl Connector {
+    pub(super) fn new(proxy: Proxy) -> Self {
+        Self { proxy, isolation: Isolation::draw(), shown: Mutex::default() }
     }
 
-    fn call(&mut self, _: Uri) -> Self::Future {
-        ready(Ok(TokioIo::new(self.0.take().expect("each connector is called once"))))
+    /// The error is the user's message, with a next step, and never has the password.
+    pub(super) async fn connect(&self, address: &Address) -> Result<TcpStream, String> {
+        // A peer may have sent the address, so it is parsed before it becomes part of a request.
+        let node: Authority = address.0.parse().map_err(|_| "the node's address is invalid")?;
+        let request = async {
+            match self.proxy.protocol {
+                ProxyProtocol::Socks5 => self.isolated_socks(&node).await,
+                ProxyProtocol::Http => self.http(&node).await,
+            }
+        };
+        let result = timeout(TIMEOUT, request).await.unwrap_or(Err(Failure::Timeout));
+
+        let mut shown = lock(&self.shown);
+        shown.take_if(|shown| shown.address == *address || shown.at.elapsed() >= FAILURE_SHOWN);
+        result.map_err(|failure| {
+            let is_about_node = matches!(failure, Failure::Timeout | Failure::NoNode(_));
+            let text = self.explain(failure, &node);
+            if shown.as_ref().is_none_or(|shown| shown.is_about_node && !is_about_node) {
+                let (address, text) = (address.clone(), text.clone());
+                *shown = Some(ShownFailure { address, text, is_about_node, at: Instant::now() });
+            }
+            text
+        })
+    }
+
+    /// The status's note on a recent failure.
+    pub(super) fn note(&self) -> Option<Diagnostic> {
+        let shown = lock(&self.shown);
+        let recent = shown.as_ref().filter(|shown| shown.at.elapsed() < FAILURE_SHOWN)?;
+        Some(Diagnostic::new("proxy-failed", &[], recent.text.as_str()))
+    }
+
+    async fn isolated_socks(&self, node: &Authority) -> Result<TcpStream, Failure> {
+        if let Some(isolated) = self.isolation.apply(&self.proxy) {
+            match socks(&isolated, node).await {
+                // Some proxies check a password that is offered, although they need none. Tor accepts any.
+                Err(Failure::Unauthorized(_)) => {}
+                result => return result,
+            }
+        }
+        socks(&self.proxy, node).await
+    }
+
+    async fn http(&self, node: &Authority) -> Result<TcpStream, Failure> {
+        let stream = open(&self.proxy).await?;
+        let mut request = Request::connect(node.as_str()).header(HOST, node.as_str());
+        if let Some((user, password)) = &self.proxy.credentials {
+            request = request
+                .header(PROXY_AUTHORIZATION, basic_authorization(format!("{user}:{password}").as_bytes()));
+        }
+        // A proxy on this machine may be Tor's HTTPTunnelPort.
+        if stream.peer_addr().is_ok_and(|address| address.ip().is_loopback()) {
+            request = request.header("X-Tor-Stream-Isolation", self.isolation.label());
+        }
+        let request = request.body(String::new()).map_err(Failure::garbled)?;
+
+        let mut builder = hyper::client::conn::http1::Builder::new();
+        // Tor compares the names of headers with their case.
+        let handshake = builder.title_case_headers(true).handshake(TokioIo::new(stream));
+        let (mut sender, connection) = handshake.await.map_err(Failure::garbled)?;
+        let tunnel = async move {
+            let response = sender.send_request(request).await.map_err(Failure::garbled)?;
+            if !response.status().is_success() {
+                return Err(Failure::of_response(&response));
+            }
+            let upgraded = hyper::upgrade::on(response).await.map_err(Failure::garbled)?;
+            let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("it is the stream from above");
+            Ok(parts.io.into_inner())
+        };
+        // An error of the connection also ends the request.
+        let drive = async { drop(connection.with_upgrades().await) };
+        tokio::select! {
+            result = tunnel => result,
+            never = async { drive.await; core::future::pending().await } => never,
+        }
+    }
+
+    fn explain(&self, failure: Failure, node: &Authority) -> String {
+        let proxy = &self.proxy;
+        match failure {
+            Failure::Unreachable(reason) => {
+                format!("the proxy {proxy} does not answer ({reason}): check its address, and that it runs")
+            }
+            Failure::Timeout => format!(
+                "the proxy {proxy} has not reached {node} within {} s: check the proxy's own connection, and whether \
+                 its URL needs socks5:// or http://",
+                TIMEOUT.as_secs()
+            ),
+            Failure::Unauthorized(answer) if proxy.credentials.is_some() => {
+                format!("the proxy {proxy} answers \"{answer}\": check its user and password in ZIPNET_PROXY")
+            }
+            Failure::Unauthorized(answer) => format!(
+                "the proxy {proxy} answers \"{answer}\": put its URL with USER:PASSWORD@ into the variable ZIPNET_PROXY"
+            ),
+            Failure::Forbidden(answer) => {
+                let other_step = match node.port_u16() {
+                    Some(443) => "",
+                    Some(_) | None => ", or ask the operators for port 443, which most proxies allow",
+                };
+                format!(
+                    "the proxy {proxy} refuses {node} with \"{answer}\": ask its administrator to allow that \
+                     address{other_step}"
+                )
+            }
+            Failure::NoNode(answer) => format!(
+                "the proxy {proxy} does not reach {node}, and answers \"{answer}\": ask the operators whether that \
+                 node runs, and accepts TCP"
+            ),
+            Failure::Garbled(reason) => format!(
+                "the proxy {proxy} gives no valid answer ({reason}): check whether its URL needs socks5:// or http://"
+            ),
+        }
+    }
+}
+
+/// With credentials, it still offers to go without them.
+async fn socks(proxy: &Proxy, node: &Authority) -> Result<TcpStream, Failure> {
+    let stream = open(proxy).await?;
+    let connected = match &proxy.credentials {
+        Some((user, password)) => {
+            Socks5Stream::connect_with_password_and_socket(stream, node.as_str(), user, password).await
+        }
+        None => Socks5Stream::connect_with_socket(stream, node.as_str()).await,
+    };
+    connected.map(Socks5Stream::into_inner).map_err(Failure::of_socks)
+}
+
+/// The proxy's name is the only one that this process resolves.
+async fn open(proxy: &Proxy) -> Result<TcpStream, Failure> {
+    TcpStream::connect(format!("{}:{}", proxy.host, proxy.port)).await.map_err(Failure::Unreachable)
+}
+
+impl Failure {
+    fn garbled(reason: impl ToString) -> Self {
+        Self::Garbled(reason.to_string())
+    }
+
+    fn of_response<B>(response: &hyper::Response<B>) -> Self {
+        let status = response.status();
+        let reason = match response.extensions().get::<ReasonPhrase>() {
+            Some(phrase) => phrase.as_bytes(),
+            None => status.canonical_reason().unwrap_or_default().as_bytes(),
+        };
+        let printable = reason.iter().filter(|byte| byte.is_ascii_graphic() || **byte == b' ');
+        let reason = String::from_iter(printable.take(REASON_LEN_MAX).map(|byte| char::from(*byte)));
+
+        let answer = format!("{} {reason}", status.as_u16());
+        match status {
+            StatusCode::PROXY_AUTHENTICATION_REQUIRED => Self::Unauthorized(answer),
+            // Tor gives this answer on its SOCKS port.
+            StatusCode::NOT_IMPLEMENTED => Self::Garbled(answer),
+            _ if status.is_server_error() => Self::NoNode(answer),
+            _ => Self::Forbidden(answer),
+        }
+    }
+
+    fn of_socks(error: tokio_socks::Error) -> Self {
+        use tokio_socks::Error;
+
+        let answer = error.to_string();
+        match error {
+            Error::NoAcceptableAuthMethods | Error::PasswordAuthFailure(_) | Error::AuthorizationRequired => {
+                Self::Unauthorized(answer)
+            }
+            Error::ConnectionNotAllowedByRuleset => Self::Forbidden(answer),
+            Error::GeneralSocksServerFailure
+            | Error::NetworkUnreachable
+            | Error::HostUnreachable
+            | Error::ConnectionRefused
+            | Error::TtlExpired
+            | Error::AddressTypeNotSupported => Self::NoNode(answer),
+            _ => Self::Garbled(answer),
+        }
     }
 }

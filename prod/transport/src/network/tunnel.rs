@@ -17,10 +17,11 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, Fuse, FutureExt as _};
 use quinn::{EndpointConfig, TransportConfig, VarInt};
 use rustls::pki_types::ServerName;
+use rustls::server::Acceptor;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
+use tokio_rustls::{LazyConfigAcceptor, TlsConnector, TlsStream};
 use zipnet_core::crypto::key::Identity;
 
 use self::tasks::Tasks;
@@ -40,7 +41,7 @@ const INITIAL_ROUND_TRIP: Duration = Duration::from_secs(1);
 /// What the tunnels of one node have in common.
 pub(super) struct Tunnels {
     connector: TlsConnector,
-    acceptor: TlsAcceptor,
+    acceptor: Arc<rustls::ServerConfig>,
     client: quinn::ClientConfig,
     server: quinn::ServerConfig,
     window: FixedWindow,
@@ -83,7 +84,7 @@ impl Tunnels {
 
         Self {
             connector: Arc::new(tls::tunnel_client()).into(),
-            acceptor: Arc::new(tls::tunnel_server(identity)).into(),
+            acceptor: Arc::new(tls::tunnel_server(identity)),
             client,
             server,
             window,
@@ -103,11 +104,13 @@ impl Tunnels {
         carrier.establish(async { Ok(connecting.map_err(io::Error::other)?.await?) }).await
     }
 
-    /// Makes both handshakes on a stream that a peer has opened.
-    pub(super) async fn accept(&self, stream: TcpStream) -> io::Result<Tunnel> {
+    /// Makes both handshakes on a stream that a peer has opened. Calls `on_hello` once its first message has arrived.
+    pub(super) async fn accept(&self, stream: TcpStream, on_hello: impl FnOnce()) -> io::Result<Tunnel> {
         stream.set_nodelay(true)?;
         let remote = stream.peer_addr()?;
-        let stream = self.acceptor.accept(stream).await?;
+        let hello = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+        on_hello();
+        let stream = hello.into_stream(Arc::clone(&self.acceptor)).await?;
 
         let carrier = self.carry(stream.into(), remote, Some(self.server.clone()))?;
         let endpoint = carrier.endpoint.clone();

@@ -1,4 +1,4 @@
-//! A bounded set of inbound connections that have not proven themselves yet, in which a new one evicts a slow one.
+//! A bounded set of inbound connections that have not proven themselves yet, in which a new one evicts an idle or slow one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use zipnet_link::connection::limits::{Origin, PendingHandshakes};
+use zipnet_link::connection::limits::{Origin, PendingHandshakes, Progress, TurnedAway};
 
 use super::{lock, time_since};
 
@@ -17,6 +17,7 @@ pub(super) struct Waiting(Arc<Mutex<State>>);
 struct State {
     pending: PendingHandshakes,
     evictions: BTreeMap<u64, Arc<Notify>>,
+    turned_away: Arc<Mutex<TurnedAway>>,
     last: u64,
     began: Instant,
 }
@@ -29,24 +30,29 @@ pub(super) struct Place {
 }
 
 impl Waiting {
-    pub(super) fn new(most: usize, origin_max: usize) -> Self {
+    pub(super) fn new(most: usize, origin_max: usize, turned_away: Arc<Mutex<TurnedAway>>) -> Self {
         let pending = PendingHandshakes::new(most, origin_max);
         Self(Arc::new(Mutex::new(State {
             pending,
             evictions: BTreeMap::new(),
+            turned_away,
             last: 0,
             began: Instant::now(),
         })))
     }
 
     /// `None` if there is no room.
-    pub(super) fn enter(&self, from: IpAddr) -> Option<Place> {
+    pub(super) fn enter(&self, from: IpAddr, progress: Progress) -> Option<Place> {
         let state = &mut *self.lock();
         let now = time_since(state.began);
         state.last = state.last.wrapping_add(1);
 
-        let evicted = state.pending.enter(now, state.last, Some(Origin::of(from))).ok()?;
+        let Ok(evicted) = state.pending.enter(now, state.last, Some(Origin::of(from)), progress) else {
+            lock(&state.turned_away).refused += 1;
+            return None;
+        };
         if let Some(eviction) = evicted.and_then(|slow| state.evictions.remove(&slow)) {
+            lock(&state.turned_away).evicted += 1;
             eviction.notify_one();
         }
 
@@ -71,6 +77,11 @@ impl Place {
             result = work => result,
             () = self.eviction.notified() => None,
         }
+    }
+
+    /// Notes that the peer is no longer silent.
+    pub(super) fn begin(&self) {
+        self.set.lock().pending.begin(self.number);
     }
 
     /// Gives up the place, so that the connection can no longer be evicted. Idempotent.

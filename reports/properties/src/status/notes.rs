@@ -3,6 +3,7 @@
 //! The meanings are those of `docs/reference/stall-causes.md`. A note that follows from the node's view alone is left to
 //! the unit tests of `zipnet_link::status`.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{PeerId, Role};
@@ -26,6 +27,9 @@ const OF_AGGREGATOR_VIEW: [&str; 3] = ["clients-absent", "clients-decline", "sta
 
 /// The notes that a final check of the simulator compares with what the operators have applied.
 const OF_OFFERS: [&str; 3] = ["change-offered", "change-awaited", "description-unknown"];
+
+/// How long a note follows the last connection for which a node had no room.
+const REFUSALS_SHOWN: Duration = Duration::from_secs(60);
 
 /// The notes that a status must have, and those that may be there or not.
 #[derive(Default)]
@@ -54,6 +58,13 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     expected.undecided.extend(["warning", "list-missing", "members-missing"]);
     expected.undecided.extend(OF_OFFERS);
     expected.note("test-mode", own.is_test);
+    match own.full_at.map(|at| now.since(at)) {
+        // A fault may have changed the speed of its clock.
+        Some(age) if own.was_hindered || age.abs_diff(REFUSALS_SHOWN) < Duration::from_secs(1) => {
+            expected.undecided.insert("connections-refused");
+        }
+        age => expected.note("connections-refused", age.is_some_and(|age| age < REFUSALS_SHOWN)),
+    }
     let may_differ = |described| {
         reading.cluster.has_had_byzantine_node()
             || reading.all.finished.periods.iter().any(|it| *it != described)

@@ -32,6 +32,8 @@ pub(super) struct Process {
     pub(super) reported_at: Time,
     /// Whether a fault has affected it.
     pub(super) was_hindered: bool,
+    /// When it last had no room for a connection.
+    pub(super) full_at: Option<Time>,
     /// When its wall clock was last set forward.
     pub(super) clock_jumped_at: Option<Time>,
     /// The role of each linked peer.
@@ -164,6 +166,7 @@ impl Process {
             listed_clients: config.allowed_clients.as_ref().map(|list| list.len()),
             reported_at: Time::default(),
             was_hindered: false,
+            full_at: None,
             clock_jumped_at: None,
             links: BTreeMap::new(),
             relinked_at: Time::default(),
@@ -211,6 +214,9 @@ impl Process {
         let Some(fact) = seen.fact() else { return };
         self.reported_at = now;
         match fact {
+            Fact::Rejected { kind, reason, .. } if kind == "link" && reason.ends_with("-full") => {
+                self.full_at = Some(now);
+            }
             Fact::Linked { peer, role } | Fact::Unlinked { peer, role, .. } => {
                 self.links.remove(peer);
                 self.links.extend(matches!(fact, Fact::Linked { .. }).then_some((*peer, *role)));

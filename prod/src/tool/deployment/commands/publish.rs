@@ -15,15 +15,16 @@ use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
-use crate::tool::descriptor;
 use crate::tool::descriptor::publish::{Publication, publish, secret_flag};
 use crate::tool::descriptor::sign::Key;
+use crate::tool::{descriptor, proxy};
 
 pub(crate) fn command() -> Command {
     subcommand("publish", "Publish your planned statement, and remove a server that it replaces")
         .after_help("It waits until a new server takes part in rounds. With your key, it then signs your history, which members who are away need to confirm the rounds before that server. After a move, it needs the key to sign the new address.")
         .arg(key_flag())
         .arg(secret_flag().help("Secret of one of your nodes, to read the rounds of a private instance [default: one in FOLDER]"))
+        .arg(proxy::argument())
         .arg(flags::duration_option("within").default_value("2m").help("Timeout, such as 60s or 5m"))
 }
 
@@ -69,6 +70,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
             descriptor: &descriptor,
             bootstrap: None,
             secret_file: secret_file.clone(),
+            proxy: proxy::choose(matches, None)?,
             refreshes: true,
             is_forced: matches.get_flag("force"),
             within: *matches.get_one("within").expect("it has a default"),

@@ -1,23 +1,20 @@
 //! Keeps a statement from being sent if it would stop all rounds, or hide the live log from readers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::{LogId, PeerId};
 use zipnet_core::wire::message::Record;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
 use zipnet_node::descriptor::Descriptor;
 use zipnet_node::node::Handle;
-use zipnet_transport::network::{Limits, QuicLink};
-use zipnet_transport::system;
+use zipnet_transport::network::QuicLink;
 
 use super::POLL;
-use crate::error::{CliError, Context as _, bail};
+use crate::error::{CliError, bail};
 use crate::terminal;
 use crate::tool::descriptor::adoption::adopt;
 use crate::tool::descriptor::changes::statement_risks;
@@ -41,6 +38,8 @@ pub(super) fn needs_records(descriptor: &Descriptor, statement: &Statement) -> b
 pub(super) struct Guard<'a> {
     descriptor: &'a Descriptor,
     statement: &'a Statement,
+    /// The reader's link, so that every dial takes its proxy.
+    link: QuicLink,
     records: Records,
     is_forced: bool,
     /// The new servers that are not in the roster yet.
@@ -53,10 +52,11 @@ impl<'a> Guard<'a> {
     pub(super) fn new(
         descriptor: &'a Descriptor,
         statement: &'a Statement,
+        link: QuicLink,
         records: Records,
         is_forced: bool,
     ) -> Self {
-        Self { descriptor, statement, records, is_forced, awaited: Vec::new(), awaits_record: false }
+        Self { descriptor, statement, link, records, is_forced, awaited: Vec::new(), awaits_record: false }
     }
 
     /// How long [`Self::check_ended_logs`] watches the records.
@@ -130,7 +130,7 @@ impl<'a> Guard<'a> {
             // While clients wait for a dead server, no record can show its replacement.
             let is_stalled =
                 !matches!(tokio::time::timeout(STALLED, self.records.changed()).await, Ok(Ok(())));
-            if is_stalled && self.awaited_servers_answer().await? {
+            if is_stalled && self.awaited_servers_answer().await {
                 self.awaited.clear();
             }
         }
@@ -151,19 +151,14 @@ impl<'a> Guard<'a> {
     }
 
     /// Whether each awaited server proves its identity at the address that the statement gives.
-    async fn awaited_servers_answer(&self) -> Result<bool, CliError> {
-        let identity = Identity::from_secret(&NodeSecret::from_bytes(system::random()));
-        let limits = Limits { vector_bytes: self.descriptor.params.vector_bytes() };
-        let link = QuicLink::bind(&identity, (Ipv6Addr::UNSPECIFIED, 0).into(), None, limits)
-            .context("failed to open a socket")?;
-        link.only_dial();
+    async fn awaited_servers_answer(&self) -> bool {
         for server in &self.awaited {
-            let Some(address) = self.statement.declares.addresses.get(server) else { return Ok(false) };
-            let connection = link.dial_for(&Address(address.clone()), &[*server]).await;
-            if !connection.inspect(|it| it.close(0)).is_ok_and(|it| it.peer() == *server) {
-                return Ok(false);
+            let Some(address) = self.statement.declares.addresses.get(server) else { return false };
+            match self.link.dial_for(&Address(address.clone()), &[*server]).await {
+                Ok(connection) => connection.close(0),
+                Err(_) => return false,
             }
         }
-        Ok(true)
+        true
     }
 }

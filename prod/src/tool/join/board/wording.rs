@@ -118,6 +118,11 @@ pub(super) fn route(name: Option<&str>) -> &'static str {
     }
 }
 
+/// Replaces the advice while there is no link. The note begins with "the proxy", and ends with a next step.
+pub(super) fn proxy_failure(note: &str) -> String {
+    format!("You are not connected, because {note}. The program keeps trying, and never bypasses the proxy.")
+}
+
 /// Precedes the advice of a member who takes no part while its link is slow.
 pub(super) const SLOW_LINK: &str = "Your connection may be too slow for the group's rounds. The technical details on \
                                     this page say what the operators can change.";

@@ -18,7 +18,7 @@ use crate::terminal;
 /// `params` are those of the logs that do not state theirs.
 fn catalog(folder: &Path, params: RoundParams) -> Result<Catalog, CliError> {
     let unusable = || format!("the index of {} is unusable", folder.display());
-    let bytes = Source::new(&folder.to_string_lossy()).fetch(INDEX, Limits::patient(Index::BYTES_MAX));
+    let bytes = Source::folder(folder).fetch(INDEX, Limits::patient(Index::BYTES_MAX));
     let bytes = bytes.advice("--reindex rebuilds it").with_context(unusable)?;
     let index = Index::parse(&bytes).advice("delete it, and run --reindex").with_context(unusable)?;
     let catalog = Catalog::open(Box::new(Folder::unlocked(folder)), &index.instance, params);
