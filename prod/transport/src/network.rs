@@ -31,7 +31,7 @@ use zipnet_core::types::time::Time;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
-use zipnet_link::connection::transport::{Address, Channel, Connection as _, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_link::connection::transport::{Address, Channel, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
 mod dial;
@@ -128,7 +128,8 @@ struct Udp {
     endpoint: quinn::Endpoint,
     local: SocketAddr,
     /// The configuration of outbound connections.
-    client: Mutex<quinn::ClientConfig>,
+    client: rustls::ClientConfig,
+    client_transport: Mutex<Arc<TransportConfig>>,
     /// Whether a dial also tries TCP.
     falls_back: AtomicBool,
     records: UdpRecords,
@@ -149,8 +150,6 @@ impl QuicLink {
         let transport = Arc::new(transport(limits));
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server(identity)));
         server.transport_config(Arc::clone(&transport)).migration(true);
-        let mut client = quinn::ClientConfig::new(Arc::new(tls::client(identity)));
-        client.transport_config(transport);
 
         let socket = bind_socket(listen)?;
         let local = socket.local_addr()?;
@@ -160,7 +159,8 @@ impl QuicLink {
         let udp = Udp {
             endpoint: endpoint.clone(),
             local,
-            client: Mutex::new(client),
+            client: tls::client_config(identity),
+            client_transport: Mutex::new(transport),
             falls_back: false.into(),
             records: UdpRecords::new(),
         };
@@ -221,7 +221,7 @@ impl QuicLink {
     pub fn only_dial(&self) {
         let Some(udp) = self.udp() else { return };
         udp.endpoint.set_server_config(None);
-        udp.client().transport_config(Arc::new(dialling_transport(self.0.limits)));
+        *lock(&udp.client_transport) = Arc::new(dialling_transport(self.0.limits));
     }
 
     /// Makes later dials use TCP while UDP fails.
@@ -264,12 +264,6 @@ impl QuicLink {
     }
 }
 
-impl Udp {
-    fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
-        lock(&self.client)
-    }
-}
-
 fn time_since(start: Instant) -> Time {
     Time(u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX))
 }
@@ -296,20 +290,10 @@ impl Link for QuicLink {
     }
 
     async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
-        let dial = Dial { link: &self.0, address, wanted };
-        let dialled = dial.run().await;
-
-        let why = match &dialled {
-            Ok(connection) if dial.is_wanted(connection) => None,
-            Ok(connection) => Some(format!(
-                "another peer, {}, answers there; check the peer id and the address",
-                connection.peer().short()
-            )),
-            Err(why) => Some(why.clone()),
-        };
-        match why {
-            Some(why) => lock(&self.0.failures).insert(address.clone(), why),
-            None => lock(&self.0.failures).remove(address),
+        let dialled = Dial::new(&self.0, address, wanted).run().await;
+        match &dialled {
+            Err(why) => lock(&self.0.failures).insert(address.clone(), why.clone()),
+            Ok(_) => lock(&self.0.failures).remove(address),
         };
         dialled.map_err(|_| LinkError::Unreachable)
     }

@@ -65,7 +65,8 @@ pub trait Link: Clone + Send + Sync + 'static {
     /// A caller that needs a specific peer checks [`Connection::peer`] afterwards.
     fn dial(&self, address: &Address) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
 
-    /// Like [`Link::dial`]. Where a name has several addresses, prefers one at which one of the `wanted` peers answers.
+    /// Like [`Link::dial`], for one of the `wanted` peers, or for any if there are none. A real transport shows this
+    /// node's id to no other peer. The default does, so the caller still checks [`Connection::peer`].
     fn dial_for(
         &self,
         address: &Address,

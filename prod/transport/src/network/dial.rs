@@ -15,10 +15,13 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::route::{Route, UDP_HEAD_START};
-use zipnet_link::connection::transport::{Address, Connection as _};
+use zipnet_link::connection::transport::Address;
 
 use super::fallback::return_to_udp;
-use super::{HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, proxy, tls};
+use super::tls::WantedKeys;
+use super::{
+    HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, lock, proxy, tls,
+};
 
 /// The delay between dials to successive addresses of one name.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -35,20 +38,31 @@ type Dialled = Result<QuicConnection, String>;
 pub(super) struct Dial<'a> {
     pub(super) link: &'a Arc<Inner>,
     pub(super) address: &'a Address,
-    /// Any peer will do if this is empty.
-    pub(super) wanted: &'a [PeerId],
+    wanted: Arc<WantedKeys>,
 }
 
-impl Dial<'_> {
-    pub(super) async fn run(&self) -> Dialled {
-        match &self.link.socket {
-            Socket::Udp(udp) => self.directly(udp).await,
-            Socket::Proxy(proxy) => self.through(proxy).await,
-        }
+impl<'a> Dial<'a> {
+    /// Any peer will do if `wanted` is empty.
+    pub(super) fn new(link: &'a Arc<Inner>, address: &'a Address, wanted: &[PeerId]) -> Self {
+        Self { link, address, wanted: WantedKeys::new(wanted) }
     }
 
-    pub(super) fn is_wanted(&self, connection: &QuicConnection) -> bool {
-        self.wanted.is_empty() || self.wanted.contains(&connection.peer())
+    pub(super) async fn run(&self) -> Dialled {
+        let dialled = match &self.link.socket {
+            Socket::Udp(udp) => self.directly(udp).await,
+            Socket::Proxy(proxy) => self.through(proxy).await,
+        };
+        dialled.map_err(|why| self.explain(why))
+    }
+
+    /// A wrong peer says more than the failures at a name's other addresses.
+    fn explain(&self, why: String) -> String {
+        match self.wanted.refused() {
+            Some(peer) => {
+                format!("another peer, {}, answers there; check the peer id and the address", peer.short())
+            }
+            None => why,
+        }
     }
 
     async fn through(&self, proxy: &Proxy) -> Dialled {
@@ -83,9 +97,9 @@ impl Dial<'_> {
     }
 
     async fn preferring_tcp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
-        match self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await {
-            Ok(connection) if self.is_wanted(&connection) => Ok(connection),
-            Ok(_) | Err(_) => self.over_udp(udp, found, Instant::now() + HANDSHAKE_TIMEOUT).await,
+        match self.first_to_answer(udp, found, |to| self.over_tcp(udp, to, until)).await {
+            Ok(connection) => Ok(connection),
+            Err(_) => self.over_udp(udp, found, Instant::now() + HANDSHAKE_TIMEOUT).await,
         }
     }
 
@@ -93,23 +107,21 @@ impl Dial<'_> {
         let over_udp = self.over_udp(udp, found, until);
         let over_tcp = async {
             sleep(UDP_HEAD_START).await;
-            self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await
+            self.first_to_answer(udp, found, |to| self.over_tcp(udp, to, until)).await
         };
 
         let both = |udp: String, tcp: String| format!("{udp}; over TCP: {tcp}");
         match select(pin!(over_udp), pin!(over_tcp)).await {
             Either::Left((Ok(connection), _)) => Ok(connection),
             Either::Left((Err(udp), over_tcp)) => over_tcp.await.map_err(|tcp| both(udp, tcp)),
-            Either::Right((Ok(connection), _)) if self.is_wanted(&connection) => Ok(connection),
-            Either::Right((other, over_udp)) => {
-                over_udp.await.or_else(|udp| other.map_err(|tcp| both(udp, tcp)))
-            }
+            Either::Right((Ok(connection), _)) => Ok(connection),
+            Either::Right((Err(tcp), over_udp)) => over_udp.await.map_err(|udp| both(udp, tcp)),
         }
     }
 
     pub(super) async fn over_udp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
         let handshake = async |to: SocketAddr| {
-            let config = udp.client().clone();
+            let config = tls::client_for(&udp.client, &self.wanted, &lock(&udp.client_transport));
             let connecting = udp
                 .endpoint
                 .connect_with(config, to, tls::SERVER_NAME)
@@ -120,7 +132,7 @@ impl Dial<'_> {
             QuicConnection::new(quic, Route::Udp, Some(self.address.clone()), self.link.limits)
                 .ok_or_else(|| format!("{to} presented no key"))
         };
-        self.first_wanted(udp, found, &handshake).await
+        self.first_to_answer(udp, found, &handshake).await
     }
 
     async fn over_tcp(&self, udp: &Udp, to: SocketAddr, until: Instant) -> Dialled {
@@ -131,7 +143,7 @@ impl Dial<'_> {
     }
 
     async fn tunnel(&self, stream: TcpStream, route: Route) -> Dialled {
-        let tunnel = timeout(TUNNEL_HANDSHAKE_TIMEOUT, self.link.tunnels.dial(stream)).await;
+        let tunnel = timeout(TUNNEL_HANDSHAKE_TIMEOUT, self.link.tunnels.dial(stream, &self.wanted)).await;
         let tunnel = tunnel.map_err(|_| no_answer(TUNNEL_HANDSHAKE_TIMEOUT))?;
         let tunnel = tunnel.map_err(|reason| format!("the handshake failed: {reason}"))?;
 
@@ -142,9 +154,9 @@ impl Dial<'_> {
         Ok(connection)
     }
 
-    /// Returns the first connection to a wanted peer, or else to the first peer that answered. The attempts are
-    /// staggered and run concurrently, so a dead address does not block later ones.
-    async fn first_wanted<F: Future<Output = Dialled>>(
+    /// Returns the first connection that succeeds. The attempts are staggered and run concurrently, so a dead address
+    /// does not block later ones.
+    async fn first_to_answer<F: Future<Output = Dialled>>(
         &self,
         udp: &Udp,
         found: &[SocketAddr],
@@ -160,15 +172,14 @@ impl Dial<'_> {
             });
         }
 
-        let (mut why, mut other) = ("the name has no address".to_owned(), None);
+        let mut why = "the name has no address".to_owned();
         while let Some(result) = attempts.next().await {
             match result {
-                Ok(connection) if self.is_wanted(&connection) => return Ok(connection),
-                Ok(connection) => _ = other.get_or_insert(connection),
+                Ok(connection) => return Ok(connection),
                 Err(reason) => why = reason,
             }
         }
-        other.ok_or(why)
+        Err(why)
     }
 }
 

@@ -53,7 +53,7 @@ pub(super) async fn return_to_udp(link: Weak<Inner>, connection: WeakConnection,
         let Some(link) = link.upgrade() else { return };
         let Some(connection) = connection.upgrade() else { return };
         let Some(address) = connection.dialled() else { return };
-        let dial = Dial { link: &link, address: &address, wanted: &[connection.peer()] };
+        let dial = Dial::new(&link, &address, &[connection.peer()]);
         if does_udp_work(&dial, to).await {
             return connection.close(0);
         }
@@ -68,5 +68,5 @@ async fn does_udp_work(dial: &Dial<'_>, to: SocketAddr) -> bool {
 
     // A slower answer would lose against TCP again.
     let probe = dial.over_udp(udp, &[to], Instant::now() + 2 * UDP_HEAD_START).await;
-    probe.is_ok_and(|probe| dial.is_wanted(&probe))
+    probe.is_ok()
 }

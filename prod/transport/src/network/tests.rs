@@ -6,6 +6,8 @@ use tokio::time::Instant;
 use zipnet_core::crypto::key::NodeSecret;
 use zipnet_link::connection::route::{Route, TcpLimits};
 
+use zipnet_link::connection::transport::Connection as _;
+
 use super::*;
 
 #[path = "../../../tests/support/left_out.rs"]
@@ -29,7 +31,7 @@ fn link(number: u8) -> QuicLink {
 
 async fn connect(link: &QuicLink, found: Vec<SocketAddr>, wanted: &[PeerId]) -> Result<PeerId, String> {
     let (name, until) = (Address("all.test:1".to_owned()), Instant::now() + HANDSHAKE_TIMEOUT);
-    let dial = Dial { link: &link.0, address: &name, wanted };
+    let dial = Dial::new(&link.0, &name, wanted);
     dial.over_udp(link.udp().unwrap(), &found, until).await.map(|connection| connection.peer())
 }
 
@@ -73,10 +75,22 @@ async fn of_several_live_addresses_the_one_with_the_wanted_peer_is_used() {
     for number in 2..=4 {
         assert_eq!(connect(&mine, all.clone(), &[peer(number)]).await, Ok(peer(number)));
     }
-    let address = others[0].address();
-    assert_eq!(mine.dial_for(&address, &[peer(9)]).await.unwrap().peer(), peer(2));
-    let why = mine.why_unreachable(&address).unwrap();
-    assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
+}
+
+#[tokio::test]
+async fn an_unwanted_node_accepts_no_connection() {
+    let (stranger, node) = (link(3), link(2));
+    let over_tcp = only_tcp(&node, TcpLimits::new(1_024)).await;
+    for address in [node.address(), over_tcp] {
+        let client = falling_back(1);
+        assert!(client.dial_for(&address, &[peer(9)]).await.is_err());
+        let why = client.why_unreachable(&address).unwrap();
+        assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
+
+        // A connection of the client would be ahead of this one in the queue.
+        let _later = stranger.dial(&node.address()).await.unwrap();
+        assert_eq!(node.accept().await.unwrap().peer(), peer(3));
+    }
 }
 
 #[tokio::test]

@@ -1,9 +1,9 @@
 //! TLS 1.3 with raw public keys (RFC 7250). A node's key is its [`PeerId`], so there is no chain or name to verify.
 //!
 //! No certificate is parsed. The handshake proves that the peer holds its key; the hello exchange that follows decides
-//! whether to admit it.
+//! whether to admit it. The dialling end shows its own key only after it has accepted that of the other end.
 
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert};
@@ -59,13 +59,28 @@ fn server_with(identity: &Identity, verifier: Arc<dyn ClientCertVerifier>) -> ru
     config
 }
 
-/// The TLS configuration for outbound connections.
+/// The TLS configuration for an outbound connection to any peer.
 #[must_use]
 pub fn client(identity: &Identity) -> quinn::crypto::rustls::QuicClientConfig {
     quinn::crypto::rustls::QuicClientConfig::try_from(client_config(identity)).expect(SUPPORTED)
 }
 
-fn client_config(identity: &Identity) -> rustls::ClientConfig {
+/// The configuration of one outbound connection, which only a wanted peer can complete.
+pub(super) fn client_for(
+    base: &rustls::ClientConfig,
+    wanted: &Arc<WantedKeys>,
+    transport: &Arc<quinn::TransportConfig>,
+) -> quinn::ClientConfig {
+    let mut tls = base.clone();
+    tls.dangerous().set_certificate_verifier(Arc::<WantedKeys>::clone(wanted));
+    let tls = quinn::crypto::rustls::QuicClientConfig::try_from(tls).expect(SUPPORTED);
+
+    let mut config = quinn::ClientConfig::new(Arc::new(tls));
+    config.transport_config(Arc::clone(transport));
+    config
+}
+
+pub(super) fn client_config(identity: &Identity) -> rustls::ClientConfig {
     let key = Arc::new(AlwaysResolvesClientRawPublicKeys::new(certified(identity)));
     let mut config = client_builder().with_client_cert_resolver(key);
     config.alpn_protocols = vec![ALPN.to_vec()];
@@ -93,7 +108,7 @@ fn client_builder() -> ConfigBuilder<rustls::ClientConfig, WantsClientCert> {
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect(SUPPORTED)
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(AnyKey))
+        .with_custom_certificate_verifier(WantedKeys::new(&[]))
 }
 
 /// The authenticated peer, or `None` if it presented no ed25519 key.
@@ -164,11 +179,10 @@ fn algorithms() -> WebPkiSupportedAlgorithms {
 struct AnyKey;
 
 impl AnyKey {
-    fn check(end_entity: &CertificateDer<'_>, more: &[CertificateDer<'_>]) -> Result<(), Error> {
-        if more.is_empty() && raw_key(end_entity).is_some() {
-            Ok(())
-        } else {
-            Err(Error::InvalidCertificate(CertificateError::BadEncoding))
+    fn check(end_entity: &CertificateDer<'_>, more: &[CertificateDer<'_>]) -> Result<PeerId, Error> {
+        match raw_key(end_entity) {
+            Some(key) if more.is_empty() => Ok(PeerId(key)),
+            Some(_) | None => Err(Error::InvalidCertificate(CertificateError::BadEncoding)),
         }
     }
 
@@ -186,7 +200,26 @@ fn only_tls13() -> Error {
     Error::PeerIncompatible(PeerIncompatible::Tls13RequiredForQuic)
 }
 
-impl ServerCertVerifier for AnyKey {
+/// Accepts only the keys of the peers that one dial is for.
+#[derive(Debug)]
+pub(super) struct WantedKeys {
+    /// Any peer will do if this is empty.
+    peers: Vec<PeerId>,
+    refused: OnceLock<PeerId>,
+}
+
+impl WantedKeys {
+    pub(super) fn new(peers: &[PeerId]) -> Arc<Self> {
+        Arc::new(Self { peers: peers.to_vec(), refused: OnceLock::new() })
+    }
+
+    /// The first other key that was presented.
+    pub(super) fn refused(&self) -> Option<PeerId> {
+        self.refused.get().copied()
+    }
+}
+
+impl ServerCertVerifier for WantedKeys {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -195,7 +228,13 @@ impl ServerCertVerifier for AnyKey {
         _ocsp_response: &[u8],
         _now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        Self::check(end_entity, intermediates).map(|()| ServerCertVerified::assertion())
+        let peer = AnyKey::check(end_entity, intermediates)?;
+        if self.peers.is_empty() || self.peers.contains(&peer) {
+            return Ok(ServerCertVerified::assertion());
+        }
+
+        self.refused.get_or_init(|| peer);
+        Err(Error::InvalidCertificate(CertificateError::ApplicationVerificationFailure))
     }
 
     fn verify_tls12_signature(
@@ -213,7 +252,7 @@ impl ServerCertVerifier for AnyKey {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        Self::verify(message, cert, dss)
+        AnyKey::verify(message, cert, dss)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
@@ -236,7 +275,7 @@ impl ClientCertVerifier for AnyKey {
         intermediates: &[CertificateDer<'_>],
         _now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        Self::check(end_entity, intermediates).map(|()| ClientCertVerified::assertion())
+        Self::check(end_entity, intermediates).map(|_| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -315,7 +354,7 @@ mod tests {
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyKey))
+            .with_custom_certificate_verifier(WantedKeys::new(&[]))
             .with_no_client_auth();
         let name = ServerName::try_from(SERVER_NAME).unwrap();
         let mut hello = Vec::new();

@@ -26,6 +26,7 @@ use zipnet_core::crypto::key::Identity;
 use self::tasks::Tasks;
 use self::window::FixedWindow;
 use super::packets::PACKET_LEN_MAX;
+use super::tls::WantedKeys;
 use super::{Limits, dialling_transport, tls, transport};
 
 mod socket;
@@ -41,7 +42,8 @@ const INITIAL_ROUND_TRIP: Duration = Duration::from_secs(1);
 pub(super) struct Tunnels {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
-    client: quinn::ClientConfig,
+    client: rustls::ClientConfig,
+    client_transport: Arc<TransportConfig>,
     server: quinn::ServerConfig,
     window: FixedWindow,
     /// Each tunnel has a receiver, and ends when this becomes true.
@@ -76,15 +78,14 @@ impl Tunnels {
             Arc::new(transport)
         };
 
-        let mut client = quinn::ClientConfig::new(Arc::new(tls::client(identity)));
-        client.transport_config(adapt(dialling_transport(limits)));
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server(identity)));
         server.transport_config(adapt(transport(limits))).migration(false).max_incoming(1);
 
         Self {
             connector: Arc::new(tls::tunnel_client()).into(),
             acceptor: Arc::new(tls::tunnel_server(identity)).into(),
-            client,
+            client: tls::client_config(identity),
+            client_transport: adapt(dialling_transport(limits)),
             server,
             window,
             is_shut_down: watch::Sender::new(false),
@@ -92,14 +93,15 @@ impl Tunnels {
     }
 
     /// Makes both handshakes on a stream that this node has opened.
-    pub(super) async fn dial(&self, stream: TcpStream) -> io::Result<Tunnel> {
+    pub(super) async fn dial(&self, stream: TcpStream, wanted: &Arc<WantedKeys>) -> io::Result<Tunnel> {
         stream.set_nodelay(true)?;
         let remote = stream.peer_addr()?;
         let name = ServerName::try_from(tls::SERVER_NAME).map_err(io::Error::other)?;
         let stream = self.connector.connect(name, stream).await?;
 
         let carrier = self.carry(stream.into(), remote, None)?;
-        let connecting = carrier.endpoint.connect_with(self.client.clone(), remote, tls::SERVER_NAME);
+        let config = tls::client_for(&self.client, wanted, &self.client_transport);
+        let connecting = carrier.endpoint.connect_with(config, remote, tls::SERVER_NAME);
         carrier.establish(async { Ok(connecting.map_err(io::Error::other)?.await?) }).await
     }
 
