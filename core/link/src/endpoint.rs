@@ -10,7 +10,7 @@
 //! - `access`: which links of a private instance get rounds and history
 //! - `freezes`: when this node itself did not run
 //! - `readers`: the limits on readers that are exempt from attestation
-//! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
+//! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled; `routes`: over UDP or TCP
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
 //! - `offers`: the descriptions that the peers' operators have applied
 //! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
@@ -35,6 +35,7 @@ mod offers;
 mod peers;
 mod readers;
 mod records;
+mod routes;
 mod start;
 mod statements;
 mod view;
@@ -74,6 +75,7 @@ use self::links::HELLO_TIMEOUT;
 pub use self::links::{Entry, Gone, Linked, Links};
 use self::offers::Offers;
 use self::records::LastForms;
+use self::routes::RouteChoice;
 pub use self::start::{RESEND, Startup};
 pub use self::written::Written;
 use crate::config::{Config, PeerAddress};
@@ -166,6 +168,7 @@ pub struct Endpoint<H: Host> {
     other_params: BTreeMap<RoundParams, Time>,
 
     dials: BTreeMap<Address, Dial>,
+    routes: RouteChoice,
     /// The signed addresses of servers and aggregators.
     pub book: PeerBook,
     listener: Option<Listener>,
@@ -208,6 +211,7 @@ impl<H: Host> Endpoint<H> {
         let (mut alarm, mut expiry) = (Alarm::new(), Alarm::new());
         loop {
             let now = self.host.now();
+            driver.review_route(self, now);
             let is_housekeeping = self.housekeeping_at <= now;
             self.tick(driver, now);
             self.run_effects(driver);
@@ -357,6 +361,9 @@ impl<H: Host> Endpoint<H> {
                         )));
                     }
                 }
+                if let LinkError::Closed(_) = error {
+                    self.note_loss(id);
+                }
                 self.closed(driver, id, None);
             }
             LoopEvent::Worked(job, worked) => self.worked(driver, &job, worked),
@@ -474,6 +481,7 @@ impl<H: Host> Endpoint<H> {
         for id in self.links.overdue(now) {
             if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
                 self.rejected("hello", "overdue", entry.peer);
+                self.note_loss(id);
             }
             self.closed(driver, id, None);
         }

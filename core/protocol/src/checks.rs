@@ -197,6 +197,8 @@ pub enum Check {
     OffersListed,
     /// A node takes a description only from a server.
     OffersFromServers,
+    /// A client that keeps missing rounds on one route takes the other.
+    RouteJudged,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

@@ -99,6 +99,15 @@ impl Link for SeenLink {
         Ok(SeenConnection { real, watch: Arc::clone(&self.watch) })
     }
 
+    fn can_fall_back(&self) -> bool {
+        self.real.can_fall_back()
+    }
+
+    async fn dial_over_tcp(&self, address: &Address, wanted: &[PeerId]) -> Result<SeenConnection, LinkError> {
+        let real = self.real.dial_over_tcp(address, wanted).await?;
+        Ok(SeenConnection { real, watch: Arc::clone(&self.watch) })
+    }
+
     async fn accept(&self) -> Result<SeenConnection, LinkError> {
         let real = self.real.accept().await?;
         Ok(SeenConnection { real, watch: Arc::clone(&self.watch) })
@@ -136,6 +145,10 @@ impl Connection for SeenConnection {
 
     fn path(&self) -> Option<route::Path> {
         self.real.path()
+    }
+
+    fn route(&self) -> route::Route {
+        self.real.route()
     }
 
     fn reserve(&self) {

@@ -6,7 +6,6 @@
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
 //! - `dial`, `listener`: open and accept connections; `waiting`: those that may be evicted
-//! - `fallback`: when a client leaves UDP, and returns to it
 //! - `tunnel`: QUIC over TCP; [`packets`]: its frames; `proxy`: its stream through a proxy
 //! - `reset`: ends the connections of a crashed process
 //! - [`tls`]: TLS with raw public keys; `hybrid`: its post-quantum key exchange
@@ -31,11 +30,11 @@ use zipnet_core::types::time::Time;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
+use zipnet_link::connection::route::Route;
 use zipnet_link::connection::transport::{Address, Channel, IDLE_TIMEOUT, Link, LinkError};
 
 mod connection;
 mod dial;
-mod fallback;
 pub mod framing;
 mod hybrid;
 mod inbound;
@@ -54,8 +53,7 @@ mod unanswered;
 mod waiting;
 
 pub use connection::QuicConnection;
-use dial::Dial;
-use fallback::UdpRecords;
+use dial::{Dial, Failures};
 use listener::Listener;
 pub use listener::TcpAcceptor;
 use tunnel::Tunnels;
@@ -112,8 +110,8 @@ struct Inner {
     limits: Limits,
     listener: Listener,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
-    /// The operator's message for each address whose last dial failed.
-    failures: Mutex<BTreeMap<Address, String>>,
+    /// The addresses whose last dial failed.
+    failures: Mutex<BTreeMap<Address, Failures>>,
     /// The tasks that accept handshakes. They keep the ports open until this is dropped.
     accepting: Mutex<JoinSet<()>>,
 }
@@ -130,9 +128,8 @@ struct Udp {
     /// The configuration of outbound connections.
     client: rustls::ClientConfig,
     client_transport: Mutex<Arc<TransportConfig>>,
-    /// Whether a dial also tries TCP.
+    /// Whether the node may also dial over TCP.
     falls_back: AtomicBool,
-    records: UdpRecords,
 }
 
 impl QuicLink {
@@ -162,7 +159,6 @@ impl QuicLink {
             client: tls::client_config(identity),
             client_transport: Mutex::new(transport),
             falls_back: false.into(),
-            records: UdpRecords::new(),
         };
         let address = advertise.unwrap_or_else(|| Address(reachable(local).to_string()));
         let link = Self::new(identity, Socket::Udp(udp), address, limits);
@@ -224,7 +220,7 @@ impl QuicLink {
         *lock(&udp.client_transport) = Arc::new(dialling_transport(self.0.limits));
     }
 
-    /// Makes later dials use TCP while UDP fails.
+    /// Offers TCP as a second route. The endpoint decides when to take it.
     pub(crate) fn fall_back_to_tcp(&self) {
         if let Some(udp) = self.udp() {
             udp.falls_back.store(true, Ordering::Relaxed);
@@ -239,7 +235,7 @@ impl QuicLink {
     /// Why the last dial of `address` failed, if it did.
     #[must_use]
     pub fn why_unreachable(&self, address: &Address) -> Option<String> {
-        lock(&self.0.failures).get(address).cloned()
+        lock(&self.0.failures).get(address).map(Failures::to_string)
     }
 
     /// Waits up to `within`, ideally [`FAREWELL`], for closed connections to drain, then closes the rest.
@@ -290,12 +286,19 @@ impl Link for QuicLink {
     }
 
     async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
-        let dialled = Dial::new(&self.0, address, wanted).run().await;
-        match &dialled {
-            Err(why) => lock(&self.0.failures).insert(address.clone(), why.clone()),
-            Ok(_) => lock(&self.0.failures).remove(address),
-        };
-        dialled.map_err(|_| LinkError::Unreachable)
+        let route = if self.udp().is_some() { Route::Udp } else { Route::Proxy };
+        Dial::new(&self.0, address, wanted).run(route).await
+    }
+
+    fn can_fall_back(&self) -> bool {
+        self.udp().is_some_and(|udp| udp.falls_back.load(Ordering::Relaxed))
+    }
+
+    async fn dial_over_tcp(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
+        if !self.can_fall_back() {
+            return Err(LinkError::Unreachable);
+        }
+        Dial::new(&self.0, address, wanted).run(Route::Tcp).await
     }
 
     async fn accept(&self) -> Result<QuicConnection, LinkError> {

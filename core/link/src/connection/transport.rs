@@ -8,7 +8,7 @@ use core::time::Duration;
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 
-use super::route::Path;
+use super::route::{Path, Route};
 
 /// The longest address. A DNS name may have 253 characters, but server names are far shorter.
 pub const ADDRESS_LEN_MAX: usize = 200;
@@ -75,6 +75,20 @@ pub trait Link: Clone + Send + Sync + 'static {
         self.dial(address)
     }
 
+    /// Whether TCP is a second route, besides the UDP of [`Link::dial`]. It never is with a proxy.
+    fn can_fall_back(&self) -> bool {
+        false
+    }
+
+    /// Like [`Link::dial_for`], over TCP. It fails unless the link [can fall back](Link::can_fall_back).
+    fn dial_over_tcp(
+        &self,
+        _address: &Address,
+        _wanted: &[PeerId],
+    ) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send {
+        async { Err(LinkError::Unreachable) }
+    }
+
     /// The next connection that another node opened. One task at a time may wait here.
     fn accept(&self) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
 }
@@ -102,6 +116,11 @@ pub trait Connection: Clone + Send + Sync + 'static {
     /// What carries the connection, if the transport has a choice.
     fn path(&self) -> Option<Path> {
         None
+    }
+
+    /// The route of its [path](Connection::path). A transport that measures no round trip implements only this.
+    fn route(&self) -> Route {
+        self.path().map_or(Route::Udp, |path| path.route)
     }
 
     /// Says that the peer is a member of the committee or a registered client, so that no other peer may take this

@@ -1,6 +1,7 @@
 //! The driver of a client, which takes part in every round with a message or with cover traffic.
 
 mod envelopes;
+mod failed_rounds;
 mod inquiry;
 mod omissions;
 mod reading;
@@ -18,11 +19,13 @@ use zipnet_core::machine::{Effect, Input, Outcome, Report, RequestId};
 use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, Epoch, PeerId, Role};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::RosterServer;
 
 use self::envelopes::Envelopes;
+use self::failed_rounds::FailedRounds;
 use self::inquiry::{Inquiry, PAUSE};
 use self::omissions::Omissions;
 use self::reading::Reading;
@@ -38,9 +41,9 @@ use crate::control::{Control, Controls, Exit, Fate, Output, Replies, Settled};
 use crate::drivers::outbound::{Warnings, check_state_of_search, dial_targets, finds_aggregator};
 use crate::drivers::runner::Runner;
 use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
-use crate::endpoint::{Endpoint, RESEND, Startup};
+use crate::endpoint::{Endpoint, Entry, RESEND, Startup};
 use crate::event::Event;
-use crate::host::Host;
+use crate::host::{Conn, Host};
 use crate::status::{
     Attendance, Cause, ClientView, Declined, Floors, NodeView, Progress, RoutingView, diagnose,
 };
@@ -91,6 +94,8 @@ pub async fn run<H: Host>(
         inquiry: Inquiry::new(endpoint.started, &endpoint.own.peer),
         envelopes: Envelopes::default(),
         omissions: Omissions::default(),
+        failed_rounds: FailedRounds::default(),
+        leaves_route_at: Time::NEVER,
         reading: controls
             .consumer
             .clone()
@@ -148,6 +153,9 @@ struct ClientDriver<H: Host> {
     inquiry: Inquiry,
     envelopes: Envelopes,
     omissions: Omissions,
+    failed_rounds: FailedRounds,
+    /// When the client has decided to leave its route. [`Time::NEVER`] once it has done so.
+    leaves_route_at: Time,
     reading: Option<Reading<H>>,
     suspensions: SuspensionDetector,
     /// The message that is being expired because of a suspension.
@@ -265,6 +273,60 @@ impl<H: Host> ClientDriver<H> {
         }
     }
 
+    /// Notes what a report says about the client's route, and decides between two rounds whether to leave it.
+    fn judge_route(&mut self, endpoint: &Endpoint<H>, now: Time, report: &Report) {
+        if !endpoint.has_two_routes() {
+            return;
+        }
+        let client = &self.runner.machine;
+        let (Some(link), Some((log, _))) = (self.upstream_link(endpoint), client.last_finalized()) else {
+            return;
+        };
+        let lacks_headers = self.lacks_headers(now);
+        let rounds = &mut self.failed_rounds;
+        rounds.follow(link.connection.route(), log);
+
+        let is_between_rounds = match report {
+            // The machine sends this envelope again on the next link, but a repeat must take the path of its first round.
+            Report::Sealed { round, .. } => {
+                rounds.sealed(now, *round);
+                !client.is_in_repeat()
+            }
+            Report::HeaderUntrusted { round, reason } => {
+                let is_too_late = *reason == Refused::WrongTime;
+                rounds.declined(*round, is_too_late);
+                is_too_late && !client.is_in_series()
+            }
+            Report::RecordSeen { record, confirmed, .. } => {
+                rounds.recorded(record.round);
+                if *confirmed {
+                    rounds.confirmed(record.round, client.left_out() > 0);
+                }
+                if *confirmed && lacks_headers {
+                    rounds.omitted(record.round);
+                }
+                *confirmed && !rounds.is_past(record.round) && !client.is_in_series()
+            }
+            _ => false,
+        };
+        if is_between_rounds && rounds.verdict().is_some() && endpoint.may_leave_route(now) {
+            self.leaves_route_at = now;
+        }
+    }
+
+    /// The link that the client's envelopes take.
+    fn upstream_link<'a>(&self, endpoint: &'a Endpoint<H>) -> Option<&'a Entry<Conn<H>>> {
+        endpoint.links.link(&self.upstream(endpoint)?)
+    }
+
+    /// Whether records keep arriving without the headers that this client should get.
+    fn lacks_headers(&self, now: Time) -> bool {
+        let client = &self.runner.machine;
+        let expects_headers =
+            client.is_enrolled() && !client.is_barred() && client.pending_aggregator().is_none();
+        expects_headers && self.omissions.go_on(now, self.patience())
+    }
+
     /// Whether no round finishes that could carry a message.
     fn lacks_rounds(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
         self.runner.progress_since(endpoint.started, now).is_stalled()
@@ -298,7 +360,26 @@ impl<H: Host> ClientDriver<H> {
 impl<H: Host> Driver<H> for ClientDriver<H> {
     fn deadline(&self) -> Time {
         let reading = self.reading.as_ref().map_or(Time::NEVER, Reading::deadline);
-        self.runner.deadline().min(self.envelopes.deadline()).min(reading)
+        let route = self.failed_rounds.deadline().min(self.leaves_route_at);
+        self.runner.deadline().min(self.envelopes.deadline()).min(reading).min(route)
+    }
+
+    fn review_route(&mut self, endpoint: &mut Endpoint<H>, now: Time) {
+        let link = self.upstream_link(endpoint);
+        let is_backlogged =
+            || link.is_some_and(|link| link.connection.is_backlogged(envelopes::BACKLOG_BYTES));
+        self.failed_rounds.check_envelope(now, || self.envelopes.is_holding() || is_backlogged());
+
+        if self.leaves_route_at == Time::NEVER {
+            return;
+        }
+        self.leaves_route_at = Time::NEVER;
+        let Some(route) = self.failed_rounds.verdict() else { return };
+        self.failed_rounds = FailedRounds::default();
+        if let Some(routing) = &mut self.routing {
+            routing.excuse_loss();
+        }
+        endpoint.leave_route(self, route, now);
     }
 
     fn next_expiry(&self) -> Option<Time> {
@@ -358,6 +439,7 @@ impl<H: Host> Driver<H> for ClientDriver<H> {
                 Effect::Report(outcome @ Report::Published { .. }) => self.outcomes.push(outcome),
                 Effect::Report(report) => {
                     self.follow(now, &report);
+                    self.judge_route(endpoint, now, &report);
                     (self.output)(&report);
                     return Some(Effect::Report(report));
                 }

@@ -33,6 +33,9 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// Reports a client's overdue messages, and sends nothing. Called after each event and at [`Self::next_expiry`].
     fn expire(&mut self, _: &mut Endpoint<H>) {}
 
+    /// Lets a client leave a route on which its rounds fail. Called before the timers, after each event that is not secret.
+    fn review_route(&mut self, _: &mut Endpoint<H>, _: Time) {}
+
     /// Gives the machine an input.
     fn step(&mut self, host: &H, input: Input);
 

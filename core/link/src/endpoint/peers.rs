@@ -18,7 +18,7 @@ use crate::connection::gossip::book::{
     BOOK_LEN_MAX, DIGEST_LEN_MAX, ENTRIES_LEN_MAX, EntryRefused, PeerEntry, Source,
 };
 use crate::connection::rate_limit::{Rate, RequestKind};
-use crate::connection::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, Link, LinkError};
+use crate::connection::transport::{ADDRESS_LEN_MAX, Address, Channel, Connection, LinkError};
 use crate::endpoint::driver::{Driver, Peers};
 use crate::event::Event;
 use crate::host::{Conn, Host};
@@ -378,12 +378,8 @@ impl<H: Host> Endpoint<H> {
             if (dial.has_failed() && !self.host.checks().enforce(Check::DialsAgain)) || !dial.begin(now) {
                 continue;
             }
-            let link = self.host.link().clone();
-            let sought: Vec<_> = self.expected_at(&address).collect();
-            self.spawn(async move {
-                let result = link.dial_for(&address, &sought).await;
-                LoopEvent::Dialled { address, result }
-            });
+            let sought = self.expected_at(&address).collect();
+            self.start_dial(now, address, sought);
         }
     }
 

@@ -21,6 +21,7 @@ use super::last_seen::Remembered;
 use super::links::Links;
 use super::offers::Offers;
 use super::peers::RENEWAL_MIN;
+use super::routes::RouteChoice;
 use super::{Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
@@ -200,6 +201,7 @@ impl<H: Host> Startup<H> {
             refusals: BTreeMap::new(),
             other_params: BTreeMap::new(),
             dials: BTreeMap::new(),
+            routes: RouteChoice::default(),
             listener,
             members: BTreeSet::new(),
             remembered: Remembered::new(known),

@@ -46,6 +46,12 @@ impl<C: Checks> Client<C> {
         self.series.is_open()
     }
 
+    /// Whether the round that this client takes part in is a repeat.
+    #[must_use]
+    pub fn is_in_repeat(&self) -> bool {
+        self.current.as_ref().is_some_and(|current| current.header.repeat.is_some())
+    }
+
     /// When the last trusted header arrived; zero if none has.
     #[must_use]
     pub const fn header_at(&self) -> Time {

@@ -29,12 +29,6 @@ const LINGER: Duration = Duration::from_millis(500);
 #[derive(Clone)]
 pub struct QuicConnection(Arc<Inner>);
 
-/// A handle that does not keep its connection open.
-pub(super) struct WeakConnection {
-    inner: Weak<Inner>,
-    quic: quinn::Connection,
-}
-
 struct Inner {
     peer: PeerId,
     route: Route,
@@ -83,30 +77,12 @@ impl QuicConnection {
         self.0.place.get_or_init(|| place);
     }
 
-    pub(super) fn route(&self) -> Route {
-        self.0.route
-    }
-
-    pub(super) fn downgrade(&self) -> WeakConnection {
-        WeakConnection { inner: Arc::downgrade(&self.0), quic: self.0.quic.clone() }
-    }
-
     /// The bytes sent and received so far, including the IP and UDP headers.
     #[must_use]
     pub fn ip_bytes(&self) -> [u64; 2] {
         let (quic, stats) = (&self.0.quic, self.0.quic.stats());
         let headers = if quic.remote_address().ip().to_canonical().is_ipv4() { 28 } else { 48 };
         [stats.udp_tx, stats.udp_rx].map(|udp| udp.bytes + udp.datagrams * headers)
-    }
-}
-
-impl WeakConnection {
-    pub(super) fn upgrade(&self) -> Option<QuicConnection> {
-        self.inner.upgrade().map(QuicConnection)
-    }
-
-    pub(super) async fn closed(&self) -> ConnectionError {
-        self.quic.closed().await
     }
 }
 

@@ -1,23 +1,20 @@
-//! Opens connections: over UDP, over TCP when UDP fails, or only through a proxy.
+//! Opens connections: over UDP, over TCP, or only through a proxy. The endpoint chooses between the first two.
 
-use core::pin::pin;
+use core::fmt;
 use core::time::Duration;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures_util::StreamExt as _;
-use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Proxy;
-use zipnet_link::connection::route::{Route, UDP_HEAD_START};
-use zipnet_link::connection::transport::Address;
+use zipnet_link::connection::route::Route;
+use zipnet_link::connection::transport::{Address, LinkError};
 
-use super::fallback::return_to_udp;
 use super::tls::WantedKeys;
 use super::{
     HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, lock, proxy, tls,
@@ -34,25 +31,50 @@ const PROXY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The error is the operator's message.
 type Dialled = Result<QuicConnection, String>;
 
-/// One dial of an address.
+/// The operator's messages for the dials of one address that have failed since the last success.
+#[derive(Default)]
+pub(super) struct Failures {
+    /// Over UDP, or through the proxy.
+    first_route: Option<String>,
+    over_tcp: Option<String>,
+}
+
+/// One dial of an address, on one route.
 pub(super) struct Dial<'a> {
-    pub(super) link: &'a Arc<Inner>,
-    pub(super) address: &'a Address,
+    link: &'a Inner,
+    address: &'a Address,
     wanted: Arc<WantedKeys>,
 }
 
 impl<'a> Dial<'a> {
     /// Any peer will do if `wanted` is empty.
-    pub(super) fn new(link: &'a Arc<Inner>, address: &'a Address, wanted: &[PeerId]) -> Self {
+    pub(super) fn new(link: &'a Inner, address: &'a Address, wanted: &[PeerId]) -> Self {
         Self { link, address, wanted: WantedKeys::new(wanted) }
     }
 
-    pub(super) async fn run(&self) -> Dialled {
+    /// Dials, and notes why that has failed. A link with a proxy takes no other route.
+    pub(super) async fn run(&self, route: Route) -> Result<QuicConnection, LinkError> {
         let dialled = match &self.link.socket {
-            Socket::Udp(udp) => self.directly(udp).await,
+            Socket::Udp(udp) => self.directly(udp, route).await,
             Socket::Proxy(proxy) => self.through(proxy).await,
         };
-        dialled.map_err(|why| self.explain(why))
+
+        let mut failures = lock(&self.link.failures);
+        match dialled {
+            Ok(connection) => {
+                failures.remove(self.address);
+                Ok(connection)
+            }
+            Err(why) => {
+                let why = Some(self.explain(why));
+                let failures = failures.entry(self.address.clone()).or_default();
+                match route {
+                    Route::Udp | Route::Proxy => failures.first_route = why,
+                    Route::Tcp => failures.over_tcp = why,
+                }
+                Err(LinkError::Unreachable)
+            }
+        }
     }
 
     /// A wrong peer says more than the failures at a name's other addresses.
@@ -71,7 +93,7 @@ impl<'a> Dial<'a> {
         self.tunnel(stream, Route::Proxy).await
     }
 
-    async fn directly(&self, udp: &Udp) -> Dialled {
+    async fn directly(&self, udp: &Udp, route: Route) -> Dialled {
         let until = Instant::now() + HANDSHAKE_TIMEOUT;
         let found = match timeout_at(until, tokio::net::lookup_host(&self.address.0)).await {
             Ok(Ok(found)) => Vec::from_iter(found.take(ADDRESSES_MAX)),
@@ -81,41 +103,10 @@ impl<'a> Dial<'a> {
             }
         };
 
-        if !udp.falls_back.load(Ordering::Relaxed) {
-            return self.over_udp(udp, &found, until).await;
-        }
-
-        let connection = if udp.records.is_avoided(self.address) {
-            self.preferring_tcp(udp, &found, until).await?
+        if route == Route::Tcp {
+            self.first_to_answer(udp, &found, |to| self.over_tcp(udp, to, until)).await
         } else {
-            self.preferring_udp(udp, &found, until).await?
-        };
-        if connection.route() == Route::Udp {
-            drop(tokio::spawn(udp.records.clone().follow(self.address.clone(), connection.downgrade())));
-        }
-        Ok(connection)
-    }
-
-    async fn preferring_tcp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
-        match self.first_to_answer(udp, found, |to| self.over_tcp(udp, to, until)).await {
-            Ok(connection) => Ok(connection),
-            Err(_) => self.over_udp(udp, found, Instant::now() + HANDSHAKE_TIMEOUT).await,
-        }
-    }
-
-    async fn preferring_udp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
-        let over_udp = self.over_udp(udp, found, until);
-        let over_tcp = async {
-            sleep(UDP_HEAD_START).await;
-            self.first_to_answer(udp, found, |to| self.over_tcp(udp, to, until)).await
-        };
-
-        let both = |udp: String, tcp: String| format!("{udp}; over TCP: {tcp}");
-        match select(pin!(over_udp), pin!(over_tcp)).await {
-            Either::Left((Ok(connection), _)) => Ok(connection),
-            Either::Left((Err(udp), over_tcp)) => over_tcp.await.map_err(|tcp| both(udp, tcp)),
-            Either::Right((Ok(connection), _)) => Ok(connection),
-            Either::Right((Err(tcp), over_udp)) => over_udp.await.map_err(|udp| both(udp, tcp)),
+            self.over_udp(udp, &found, until).await
         }
     }
 
@@ -137,9 +128,7 @@ impl<'a> Dial<'a> {
 
     async fn over_tcp(&self, udp: &Udp, to: SocketAddr, until: Instant) -> Dialled {
         let stream = timeout_at(until, open_stream(udp.local, to)).await.map_err(|_| "no answer")?;
-        let connection = self.tunnel(stream.map_err(|reason| reason.to_string())?, Route::Tcp).await?;
-        drop(tokio::spawn(return_to_udp(Arc::downgrade(self.link), connection.downgrade(), to)));
-        Ok(connection)
+        self.tunnel(stream.map_err(|reason| reason.to_string())?, Route::Tcp).await
     }
 
     async fn tunnel(&self, stream: TcpStream, route: Route) -> Dialled {
@@ -180,6 +169,17 @@ impl<'a> Dial<'a> {
             }
         }
         Err(why)
+    }
+}
+
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.first_route, &self.over_tcp) {
+            (Some(udp), Some(tcp)) if udp != tcp => write!(f, "{udp}; over TCP: {tcp}"),
+            (Some(why), _) => f.write_str(why),
+            (None, Some(tcp)) => write!(f, "over TCP: {tcp}"),
+            (None, None) => Ok(()),
+        }
     }
 }
 

@@ -81,11 +81,11 @@ async fn of_several_live_addresses_the_one_with_the_wanted_peer_is_used() {
 async fn an_unwanted_node_accepts_no_connection() {
     let (stranger, node) = (link(3), link(2));
     let over_tcp = only_tcp(&node, TcpLimits::new(1_024)).await;
-    for address in [node.address(), over_tcp] {
+    for (address, route) in [(node.address(), Route::Udp), (over_tcp, Route::Tcp)] {
         let client = falling_back(1);
-        assert!(client.dial_for(&address, &[peer(9)]).await.is_err());
+        assert!(Dial::new(&client.0, &address, &[peer(9)]).run(route).await.is_err());
         let why = client.why_unreachable(&address).unwrap();
-        assert!(why.starts_with(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
+        assert!(why.contains(&format!("another peer, {}, answers there", peer(2).short())), "{why}");
 
         // A connection of the client would be ahead of this one in the queue.
         let _later = stranger.dial(&node.address()).await.unwrap();
@@ -125,7 +125,7 @@ fn falling_back(number: u8) -> QuicLink {
 /// Connects a client to node 2, and returns the dialled and the accepted end.
 async fn connect_over_tcp(client: &QuicLink, node: &QuicLink) -> (QuicConnection, QuicConnection) {
     let address = only_tcp(node, TcpLimits::new(1_024)).await;
-    let dialled = client.dial_for(&address, &[peer(2)]).await.unwrap();
+    let dialled = client.dial_over_tcp(&address, &[peer(2)]).await.unwrap();
     let accepted = node.accept().await.unwrap();
     (dialled, accepted)
 }
@@ -173,14 +173,11 @@ async fn a_tunnel_without_messages_delivers_the_close_code() {
 }
 
 #[tokio::test]
-async fn udp_is_preferred_and_a_failure_names_both_routes() {
-    let (client, node) = (falling_back(1), link(2));
-    // Another test may have this port for TCP, which only leaves less to prefer.
-    drop(node.listen_on_tcp(None));
-    assert_eq!(client.dial(&node.address()).await.unwrap().route(), Route::Udp);
-
+async fn a_failure_names_both_routes() {
+    let client = falling_back(1);
     let closed = Address("127.0.0.1:1".to_owned());
     assert!(client.dial(&closed).await.is_err());
+    assert!(client.dial_over_tcp(&closed, &[]).await.is_err());
     let why = client.why_unreachable(&closed).unwrap();
     assert!(why.starts_with("no answer within 5 s; over TCP: Connection refused"), "{why}");
 }
@@ -191,7 +188,7 @@ async fn idle_streams_evict_each_other_but_never_a_registered_peer() {
     let (client, node) = (falling_back(1), link(2));
     let address =
         only_tcp(&node, TcpLimits { connections: 8, unregistered: 2, unregistered_per_origin: 1 }).await;
-    let dialled = client.dial(&address).await.unwrap();
+    let dialled = client.dial_over_tcp(&address, &[]).await.unwrap();
     let registered = node.accept().await.unwrap();
     registered.reserve();
 
@@ -242,7 +239,7 @@ async fn an_http_proxy_gets_the_name_and_its_failure_shows_no_password() {
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let proxy = format!("http://me:secret@{}", port.local_addr().unwrap()).parse().unwrap();
     let client = QuicLink::through_proxy(&identity(1), proxy, Limits { vector_bytes: 1024 });
-    assert!(client.local_address().is_err());
+    assert!(client.local_address().is_err() && !client.can_fall_back());
 
     drop(tokio::spawn(async move {
         let (mut stream, _) = port.accept().await.unwrap();

@@ -39,6 +39,10 @@ impl Envelopes {
         self.held.take_if(|_| round == self.round);
     }
 
+    pub(super) const fn is_holding(&self) -> bool {
+        self.held.is_some()
+    }
+
     pub(super) fn deadline(&self) -> Time {
         self.held.as_ref().map_or(Time::NEVER, |(.., due)| *due)
     }

@@ -112,7 +112,7 @@ pub(super) const fn audience(is_private: bool) -> &'static str {
 pub(super) fn route(name: Option<&str>) -> &'static str {
     match name {
         Some("udp") => "Connected over UDP.",
-        Some("tcp") => "Connected over TCP, because UDP does not get through.",
+        Some("tcp") => "Connected over TCP, because UDP failed or was too slow.",
         Some("proxy") => "Connected through your proxy.",
         Some(_) | None => "",
     }

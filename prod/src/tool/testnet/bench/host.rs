@@ -91,6 +91,14 @@ impl Link for BenchHost {
         self.link.dial_for(address, wanted).await.inspect(|it| lock(&self.dialled).push(it.clone()))
     }
 
+    fn can_fall_back(&self) -> bool {
+        self.link.can_fall_back()
+    }
+
+    async fn dial_over_tcp(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
+        self.link.dial_over_tcp(address, wanted).await.inspect(|it| lock(&self.dialled).push(it.clone()))
+    }
+
     async fn accept(&self) -> Result<QuicConnection, LinkError> {
         self.link.accept().await
     }
