@@ -116,6 +116,8 @@ impl Machines {
         if self.orders_clients && self.cast.get(node).role == Role::Client {
             self.simulation.network().order(self.index(node));
         }
+        let has_tcp = release.is_none() && config.is_some_and(|config| config.uses_tcp);
+        self.simulation.network().set_tcp(self.index(node), has_tcp);
         let tap = self.tap(node, config.is_some_and(Config::is_private), leaking.clone());
         let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);

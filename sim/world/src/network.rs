@@ -4,6 +4,7 @@
 //! shows as the delay of a retransmission, and a cut holds messages back until it heals. A connection whose path has
 //! been cut, or whose other end has crashed, for the whole idle timeout breaks at both ends; a healthy one
 //! stays open however idle, since keep-alives are implied. Datagrams are lost, repeated and reordered as drawn.
+//! A connection over TCP or through a proxy delivers everything in one order.
 //!
 //! One task delivers all messages, from one queue ordered by time and then by the order of sending; what is due is
 //! delivered together, because no sleep of the runtime is shorter than a millisecond.
@@ -114,10 +115,33 @@ impl Network {
         self.lock().allowances.insert(node, allowance);
     }
 
-    /// Makes a node's connections behave as over TCP: all channels arrive in one order, and a loss delays everything
+    /// Makes a proxy a node's only route. As over TCP, all channels arrive in one order, and a loss delays everything
     /// behind it, also datagrams. Call it before the node connects.
     pub fn order(&self, node: NodeIndex) {
         self.lock().ordered.insert(node);
+    }
+
+    /// Sets whether a node also listens on TCP, and can dial over it. At first, no node does.
+    pub fn set_tcp(&self, node: NodeIndex, has_tcp: bool) {
+        let with_tcp = &mut self.lock().with_tcp;
+        if has_tcp {
+            with_tcp.insert(node);
+        } else {
+            with_tcp.remove(&node);
+        }
+    }
+
+    /// Limits the bytes per second that a node's UDP connections share in each direction, or lifts that limit.
+    pub fn throttle_udp(&self, node: NodeIndex, bandwidth: Option<u64>) {
+        self.act(|state, effects| {
+            state.counts.models += 1;
+            state.fault(&format!("throttle UDP of {node} to {bandwidth:?}"));
+            match bandwidth {
+                Some(bandwidth) => state.udp_throttles.insert(node, bandwidth),
+                None => state.udp_throttles.remove(&node),
+            };
+            state.requeue(effects);
+        });
     }
 
     /// Leaves an address without a machine, so that dials to it time out.

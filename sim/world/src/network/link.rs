@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::route::Route;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 
 use super::Network;
@@ -52,6 +53,16 @@ impl SimLink {
     pub fn with_tap(self, tap: Option<Arc<dyn Tap>>) -> Self {
         Self { tap, ..self }
     }
+
+    async fn dial_over(&self, route: Route, address: Address) -> Result<SimConnection, LinkError> {
+        let number =
+            self.network.act(|state, effects| state.dial(self.node, self.peer, address, route, effects));
+        let waiting = Dial { network: &self.network, number };
+        let id =
+            poll_fn(|context| self.network.act(|state, _| state.poll_dial(waiting.number, context.waker())))
+                .await?;
+        Ok(SimConnection::new(&self.network, id, Side::Dialler, self.tap.clone()))
+    }
 }
 
 impl fmt::Debug for SimLink {
@@ -73,17 +84,19 @@ impl Link for SimLink {
     }
 
     fn dial(&self, address: &Address) -> impl Future<Output = Result<SimConnection, LinkError>> + Send {
-        let address = address.clone();
-        async move {
-            let number =
-                self.network.act(|state, effects| state.dial(self.node, self.peer, address, effects));
-            let waiting = Dial { network: &self.network, number };
-            let id = poll_fn(|context| {
-                self.network.act(|state, _| state.poll_dial(waiting.number, context.waker()))
-            })
-            .await?;
-            Ok(SimConnection::new(&self.network, id, Side::Dialler, self.tap.clone()))
+        self.dial_over(Route::Udp, address.clone())
+    }
+
+    fn can_fall_back(&self) -> bool {
+        let state = self.network.lock();
+        state.with_tcp.contains(&self.node) && !state.ordered.contains(&self.node)
+    }
+
+    async fn dial_over_tcp(&self, address: &Address, _: &[PeerId]) -> Result<SimConnection, LinkError> {
+        if !self.can_fall_back() {
+            return Err(LinkError::Unreachable);
         }
+        self.dial_over(Route::Tcp, address.clone()).await
     }
 
     fn accept(&self) -> impl Future<Output = Result<SimConnection, LinkError>> + Send {
@@ -126,13 +139,15 @@ struct Handle {
     peer: PeerId,
     exporter: [u8; 32],
     dialled: Option<Address>,
+    route: Route,
     tap: Option<Arc<dyn Tap>>,
 }
 
 impl SimConnection {
     fn new(network: &Network, id: u64, side: Side, tap: Option<Arc<dyn Tap>>) -> Self {
         let (peer, exporter, dialled) = network.lock().describe(id, side);
-        Self(Arc::new(Handle { network: network.clone(), id, side, peer, exporter, dialled, tap }))
+        let route = network.lock().route(id);
+        Self(Arc::new(Handle { network: network.clone(), id, side, peer, exporter, dialled, route, tap }))
     }
 }
 
@@ -147,6 +162,10 @@ impl Connection for SimConnection {
 
     fn dialled(&self) -> Option<Address> {
         self.0.dialled.clone()
+    }
+
+    fn route(&self) -> Route {
+        self.0.route
     }
 
     fn allows_compression(&self) -> bool {

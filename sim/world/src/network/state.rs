@@ -12,6 +12,7 @@ use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{self, abridged, compact};
 use zipnet_link::connection::allowance::{Allowance, Throttle};
 use zipnet_link::connection::download::Chunk;
+use zipnet_link::connection::route::Route;
 use zipnet_link::connection::transport::Violation;
 use zipnet_node::kinds::{GOSSIP, Kinds, name};
 use zipnet_node::world::{Address, Channel, LinkError};
@@ -19,8 +20,8 @@ use zipnet_scenarios_values::words::{Aspect, Concern};
 
 use super::Delay;
 use super::Delivery;
-use super::bandwidth::{Queues, Transfer};
-use super::model::{Model, NetworkConfig, NetworkCounts};
+use super::bandwidth::{Limit, Queues, Transfer};
+use super::model::{Bottleneck, Model, NetworkConfig, NetworkCounts};
 use crate::chain::{Kind, NodeIndex, Recorder, Tamper, View, without_digests};
 use crate::chance::{self, Chance, Occasion};
 use crate::random::Random;
@@ -92,8 +93,12 @@ pub(super) struct State {
     pub(super) names: BTreeMap<NodeIndex, String>,
     /// The limits that each node applies to its peers.
     pub(super) allowances: BTreeMap<NodeIndex, Allowance>,
-    /// The nodes whose connections deliver all channels in one order.
+    /// The nodes whose only route is a proxy, which delivers all channels in one order.
     pub(super) ordered: BTreeSet<NodeIndex>,
+    /// The nodes that dial or listen on TCP too.
+    pub(super) with_tcp: BTreeSet<NodeIndex>,
+    /// The bytes per second that all UDP connections of a node share, in each direction.
+    pub(super) udp_throttles: BTreeMap<NodeIndex, u64>,
     recorder: Recorder,
     chance: Chance,
     links: BTreeMap<(NodeIndex, NodeIndex), LinkState>,
@@ -136,6 +141,7 @@ struct Dial {
     from: NodeIndex,
     peer: PeerId,
     address: Address,
+    route: Route,
     repetitions: u32,
     outcome: Option<Result<u64, LinkError>>,
     waker: Option<Waker>,
@@ -146,6 +152,7 @@ struct Connection {
     ends: [End; 2],
     exporter: [u8; 32],
     address: Address,
+    route: Route,
     incarnation: u64,
     /// Whether the idle timeout is running.
     blocked: bool,
@@ -272,6 +279,8 @@ impl State {
             queue: BinaryHeap::new(),
             bandwidth: Queues::default(),
             ordered: BTreeSet::new(),
+            with_tcp: BTreeSet::new(),
+            udp_throttles: BTreeMap::new(),
             delays: Vec::new(),
             limited: BTreeMap::new(),
             numbers: 0,
@@ -371,12 +380,16 @@ impl State {
         from: NodeIndex,
         peer: PeerId,
         address: Address,
+        route: Route,
         effects: &mut Effects,
     ) -> u64 {
         let number = self.number();
-        self.note(from, Kind::Connection, &format!("dial {address}"));
+        let text =
+            if route == Route::Tcp { format!("dial {address} {route}") } else { format!("dial {address}") };
+        self.note(from, Kind::Connection, &text);
         let to = self.listeners.get(&address).map(|listener| listener.node);
-        self.dials.insert(number, Dial { from, peer, address, repetitions: 0, outcome: None, waker: None });
+        self.dials
+            .insert(number, Dial { from, peer, address, route, repetitions: 0, outcome: None, waker: None });
         if let Some(to) = to {
             let delay = self.reliable_delay(from, to, "dial");
             self.schedule(now().after(delay), Action::Hello { dial: number }, effects);
@@ -431,7 +444,8 @@ impl State {
             self.repeat_hello(number, effects);
             return;
         }
-        let refused = !listener.open || listener.backlog.len() >= self.config.backlog_max;
+        let is_port_closed = dial.route == Route::Tcp && !self.with_tcp.contains(&to);
+        let refused = is_port_closed || !listener.open || listener.backlog.len() >= self.config.backlog_max;
         let delay = self.reliable_delay(to, from, "accept");
         self.schedule(now().after(delay), Action::Answer { dial: number, refused }, effects);
     }
@@ -460,12 +474,14 @@ impl State {
         }
         let mut ends = [End::new(from, dial.peer), End::new(to, listener.peer)];
         let (address, incarnation) = (dial.address.clone(), listener.incarnation);
+        let has_proxy = self.ordered.contains(&from) || self.ordered.contains(&to);
+        let route = if has_proxy { Route::Proxy } else { dial.route };
         let id = self.number();
         let exporter = Random::new(self.chance.seed()).fork(&format!("exporter {id}")).bytes();
         let arrives = now().after(self.reliable_delay(from, to, "handshake"));
         ends[Side::Dialler.index()].await_handshake(arrives);
         ends[Side::Dialler.index()].trusts = true;
-        let connection = Connection { ends, exporter, address, incarnation, blocked: false, epoch: 0 };
+        let connection = Connection { ends, exporter, address, route, incarnation, blocked: false, epoch: 0 };
         self.connections.insert(id, connection);
         self.counts.connected += 1;
         self.note(from, Kind::Connection, &format!("connected c{id} to {to}"));
@@ -517,6 +533,10 @@ impl State {
         (connection.end(side.other()).peer, connection.exporter, dialled)
     }
 
+    pub(super) fn route(&self, id: u64) -> Route {
+        self.connections.get(&id).map_or(Route::Udp, |connection| connection.route)
+    }
+
     pub(super) fn trust(&mut self, id: u64, side: Side) {
         self.connections.entry(id).and_modify(|connection| connection.end_mut(side).trusts = true);
     }
@@ -561,13 +581,13 @@ impl State {
         let kind = self.kinds.count(channel, &message);
         self.message(Kind::Sent, from, to, id, channel, &message);
         let bytes = self.visible(channel, &message).len();
-        let is_ordered = self.ordered.contains(&from) || self.ordered.contains(&to);
-        let Some(queue) = (if is_ordered { Some(0) } else { stream }) else {
+        let route = self.route(id);
+        let Some(queue) = (if route == Route::Udp { stream } else { Some(0) }) else {
             self.send_datagram(id, side, from, to, message, effects);
             return Ok(());
         };
 
-        let (transfer, delay) = (self.transfer(from, to, bytes), self.reliable_delay(from, to, kind));
+        let (transfer, delay) = (self.transfer(from, to, route, bytes), self.reliable_delay(from, to, kind));
         let connection = self.connections.get_mut(&id).expect("found above");
         let allowance = self.allowances.get(&to).filter(|_| !connection.end(side.other()).trusts);
         let streams = &mut connection.end_mut(side).streams;
@@ -608,7 +628,7 @@ impl State {
         message: Bytes,
         effects: &mut Effects,
     ) {
-        let transfer = self.transfer(from, to, message.len());
+        let transfer = self.transfer(from, to, Route::Udp, message.len());
         let model = self.model(from, to);
         let (latency, lost, repeated, reordered) = self.fates(from, to, GOSSIP).decide(|fate| {
             let latency = model.latency.quantile(fate.takes());
@@ -688,7 +708,8 @@ impl State {
         let unread: usize = end.inbox.drain(..).map(|(_, message)| message.len()).sum();
         connection.end_mut(side.other()).outstanding -= unread;
         self.note(from, Kind::Connection, &format!("close c{id} {code}"));
-        let (transfer, delay) = (self.transfer(from, to, 0), self.reliable_delay(from, to, "close"));
+        let (transfer, delay) =
+            (self.transfer(from, to, self.route(id), 0), self.reliable_delay(from, to, "close"));
         let dialler = side == Side::Dialler;
         self.schedule_arrival(transfer, delay, Action::Close { connection: id, dialler, code }, effects);
         self.path_changed(id, effects);
@@ -947,8 +968,30 @@ impl State {
         model.latency.quantile(takes) + waits.sum::<Duration>()
     }
 
-    fn transfer(&mut self, from: NodeIndex, to: NodeIndex, bytes: usize) -> Transfer {
-        self.bandwidth.push(from, to, self.model(from, to), bytes)
+    fn transfer(&mut self, from: NodeIndex, to: NodeIndex, route: Route, bytes: usize) -> Transfer {
+        self.bandwidth.push(from, to, route, self.limit(from, to, route), bytes)
+    }
+
+    /// The link's model or, over UDP, the throttle at either end if that is narrower.
+    fn limit(&self, from: NodeIndex, to: NodeIndex, route: Route) -> Limit {
+        let mut limit = Limit { model: self.model(from, to), is_throttle: false };
+        if route != Route::Udp {
+            return limit;
+        }
+        for (node, bottleneck) in [(from, Bottleneck::Sender), (to, Bottleneck::Receiver)] {
+            if let Some(throttle) = self.udp_throttles.get(&node).copied()
+                && limit.model.bandwidth.is_none_or(|bandwidth| throttle < bandwidth)
+            {
+                let model = Model { bandwidth: Some(throttle), bottleneck, ..limit.model };
+                limit = Limit { model, is_throttle: true };
+            }
+        }
+        limit
+    }
+
+    /// The model that applies to these bytes at this moment.
+    fn model_of(&self, transfer: &Transfer) -> Model {
+        self.limit(transfer.from, transfer.to, transfer.route).model
     }
 
     fn schedule_arrival(
@@ -960,7 +1003,7 @@ impl State {
     ) {
         let queued = transfer.leaves.since(now());
         let excess = (queued + delay).saturating_sub(self.config.model.latency.quantile(990));
-        if !(queued + excess).is_zero() && self.model(transfer.from, transfer.to) == self.config.model {
+        if !(queued + excess).is_zero() && self.model_of(&transfer) == self.config.model {
             self.delays.push(Delay { ends: [transfer.from, transfer.to], queued, excess });
         }
         let at = self.in_order(transfer.leaves.after(delay), &action);
@@ -985,7 +1028,7 @@ impl State {
     }
 
     pub(super) fn requeue(&mut self, effects: &mut Effects) {
-        if self.limited.values().all(|(it, _)| it.bandwidth == self.model(it.from, it.to).bandwidth) {
+        if self.limited.values().all(|(it, _)| it.bandwidth == self.model_of(it).bandwidth) {
             return;
         }
         self.bandwidth = Queues::default();
@@ -1005,7 +1048,7 @@ impl State {
                 continue;
             };
             if transfer.leaves > now() {
-                transfer = self.transfer(transfer.from, transfer.to, transfer.remaining());
+                transfer = self.transfer(transfer.from, transfer.to, transfer.route, transfer.remaining());
             }
             self.schedule_arrival(transfer, delay, action, effects);
         }
