@@ -191,6 +191,8 @@ pub enum Seen<'a> {
         /// Whether the node itself is free of all faults from here on.
         over: bool,
     },
+    /// The [`Seen::Hindered`] that follows begins a fault which only throttles the node's UDP.
+    UdpThrottled,
     /// The process is frozen, or runs again.
     Paused {
         /// Whether it runs again.
@@ -340,6 +342,7 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::SignsLate
+            | Self::UdpThrottled
             | Self::SignaturesDelayed { .. }
             | Self::Paused { .. }
             | Self::Tampers { .. }

@@ -1,10 +1,12 @@
 //! The `participation` property: a healthy node that has taken part in rounds takes part again.
 //!
 //! Rounds continue without a server or client that is away, so no other property notices if it never rejoins. The
-//! module `attendance` lets a connected client miss no round at all, unless a fault affects it.
+//! module `attendance` lets a connected client miss no round at all, unless a fault affects it. The module
+//! `throttling` does not accept throttled UDP as a lasting excuse.
 
 mod attendance;
 mod delays;
+mod throttling;
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round};
@@ -13,6 +15,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::attendance::Attendance;
+use self::throttling::Throttling;
 use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::observation::{Seen, Subject};
@@ -32,6 +35,7 @@ pub(crate) struct ParticipationChecker {
     /// By server: the last repeat that it saw opened. A repeat takes no new node, so it does not count.
     repeating: LiteMap<PeerId, Round>,
     attendance: Attendance,
+    throttling: Throttling,
     cases: u64,
 }
 
@@ -86,6 +90,7 @@ impl Checker for ParticipationChecker {
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         self.attendance.see(now, subject, seen, cluster)?;
+        self.throttling.see(now, subject, seen, cluster)?;
         if matches!(seen, Seen::Step(_) | Seen::Traffic(_)) {
             return Ok(());
         }
@@ -149,7 +154,7 @@ impl Checker for ParticipationChecker {
     }
 
     fn cases(&self) -> u64 {
-        self.cases + self.attendance.cases
+        self.cases + self.attendance.cases + self.throttling.cases
     }
 
     fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {

@@ -285,7 +285,7 @@ pub struct Network {
     pub bandwidth_kib: Draw<Int<0, BANDWIDTH_KIB_MAX>>,
     /// Whether clients and readers ask for compact records and abridged messages, as they do on real links.
     pub compact_records: bool,
-    /// Whether the links of clients and readers deliver everything in one order, as they do over TCP.
+    /// Whether clients and readers have only one route, which delivers everything in one order, as through a proxy.
     pub ordered: bool,
 }
 

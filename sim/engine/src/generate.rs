@@ -8,7 +8,7 @@
 //! `overlap` starts an action before the previous one has settled, and `restarts` follows a change with a restart.
 //! `moment` places an action within a round, `sets` draws new lists and the nodes that act, and `recovery` follows a change
 //! of the committee with a failure. `interruption` puts a fault into the middle of a change, and `absence` keeps clients
-//! away during one.
+//! away during one. `throttling` makes a client change its route.
 //!
 //! Steps are generated as scenario text, so that they read like a written procedure and are validated like one.
 
@@ -46,6 +46,7 @@ mod recovery;
 mod restarts;
 mod sets;
 mod suspension;
+mod throttling;
 
 use features::Features;
 use hardened::Operators;
@@ -127,6 +128,12 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     if generated.attacks {
         committee.perhaps_roll_back(&mut whole);
     }
+    // Storms replace all faults, and an attack may leave rounds stalled.
+    let throttle = if generated.swarm || generated.attacks {
+        None
+    } else {
+        committee.perhaps_throttle(Random::new(seed).fork("throttle"), generated.place)
+    };
     whole.generated = None;
     declare_leftovers(&mut whole.end);
     let steps = committee.into_steps(&whole, generated.place);
@@ -134,6 +141,7 @@ fn with_steps(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         whole.end.allow(Leftover::LostLog);
     }
     whole.steps.extend(steps);
+    whole.faults.extend(throttle);
     Cow::Owned(whole)
 }
 

@@ -211,7 +211,15 @@ fn trouble(random: &mut Random) -> FaultDo {
                 latency: Latency { median: exactly(median), p99: exactly(5 * median) },
             }
         }
-        7 => FaultDo::Narrow { target, mean_gap, lasts, kib: int(one_of(random, &[16, 128])) },
+        7 => {
+            let kib = int(one_of(random, &[16, 128]));
+            let own = &mut random.fork("throttle");
+            if own.permille(500) {
+                throttled_udp(own, NodeRef::new(Role::Client, Which::Any), mean_gap)
+            } else {
+                FaultDo::Narrow { target, mean_gap, lasts, kib }
+            }
+        }
         8 => FaultDo::Reset { target, mean_gap },
         9 if random.fork("suspension").permille(500) => FaultDo::Suspend { target, mean_gap, lasts },
         9 => FaultDo::Pause { target, mean_gap, lasts },
@@ -230,6 +238,12 @@ fn trouble(random: &mut Random) -> FaultDo {
         15 => FaultDo::Forge { target, mean_gap, lasts: long },
         _ => FaultDo::Omit { target, mean_gap, lasts: long },
     }
+}
+
+/// A throttle that outlasts ten slow rounds, and is often too narrow for envelopes.
+pub(crate) fn throttled_udp(random: &mut Random, target: NodeRef, mean_gap: Span) -> FaultDo {
+    let kib = int(one_of(random, &[1, 2, 4, 16]));
+    FaultDo::ThrottleUdp { target, mean_gap, lasts: range(240_000, 300_000), kib }
 }
 
 /// The step with longer timeouts, and without checks on a single instant or a single process.

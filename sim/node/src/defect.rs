@@ -129,6 +129,7 @@ const RULES: &[(Check, &str)] = &[
     (Check::ProvisionalResumed, "zipnet-canary:provisional-resumed"),
     (Check::OffersListed, "zipnet-canary:offers-listed"),
     (Check::OffersFromServers, "zipnet-canary:offers-from-servers"),
+    (Check::RouteJudged, "zipnet-canary:route-judged"),
 ];
 
 /// The engine reads the host's wall clock.

@@ -3,6 +3,7 @@
 use core::time::Duration;
 
 use zipnet_properties::Seen;
+use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::NodeFault;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::disk::DISK_DELAY_MAX;
@@ -33,6 +34,17 @@ impl Machines {
                 hinders("a drifting clock");
                 self.collector.look(node, now, Seen::Drifts { over: !begins });
                 host.processor().drift(now, if begins { speed } else { RIGHT });
+            }
+            NodeFault::ThrottledUdp(bandwidth) => {
+                // A node behind a proxy sends no UDP.
+                if self.orders_clients && self.cast.get(node).role == Role::Client {
+                    return;
+                }
+                if begins {
+                    self.collector.look(node, now, Seen::UdpThrottled);
+                }
+                hinders("throttled UDP");
+                self.simulation.network().throttle_udp(self.index(node), begins.then_some(bandwidth));
             }
             NodeFault::Repeats => {
                 self.collector.look(node, now, Seen::Repeats);

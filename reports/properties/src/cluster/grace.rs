@@ -10,6 +10,7 @@
 //! | one round, by a connected client | a fault at that client; a fault, restart, stall or operator's action at a server or an aggregator; a network delay that can make its envelope late | [`ROUNDS_SETTLE`] |
 //! | one round, by a client | it has lost its link with the aggregator, declined a header, or was barred or rejected | the round that is due |
 //! | more than [`ROUNDS_MISSED_MAX`] in a row, by any node | its own fault or start | [`REJOIN`] |
+//! | [`THROTTLED_ROUNDS_MAX`] in a row, by a client with throttled UDP | it has lost a link with an aggregator before | [`ROUTE_BACKOFF`] |
 //! | a round, by everyone, because it is abandoned | a fault, start, exit, stall or change of membership at any node | [`ROUNDS_SETTLE`] |
 //! | the same | it had too few envelopes, or it ended at once after a server had declined a header | that round |
 //! | any round, by a node | it has declined a header for a lasting reason, or was refused, barred or retired | until it takes part again |
@@ -28,6 +29,13 @@ pub(crate) const REJOIN: Duration = Duration::from_secs(60);
 /// How many consecutive rounds may be finalized without a healthy node (`participation`). A server that was late is left
 /// out of up to eight rosters, and a client or reader must find its aggregator again after a fault there.
 pub(crate) const ROUNDS_MISSED_MAX: u64 = 12;
+
+/// A client whose only fault is throttled UDP is in one of so many rounds (`participation`).
+pub(crate) const THROTTLED_ROUNDS_MAX: u64 = 10;
+
+/// How long a client may keep its route after it has left one link, and the limit to which each further link doubles that
+/// (`participation`).
+pub(crate) const ROUTE_BACKOFF: [Duration; 2] = [Duration::from_secs(30), Duration::from_secs(10 * 60)];
 
 /// The time within which a lost proposal is resent and committed, after a fault or a change at any server (`pace`).
 pub(crate) const PROPOSAL_RESEND: Duration = Duration::from_secs(9);

@@ -238,6 +238,25 @@ verbs! {
             /// It replaces the network's `bandwidth_kib` on the node's links, even if that is lower.
             kib: Int<1, 1_000_000>,
         }
+        /// Limits the bandwidth of a node's UDP connections, and leaves TCP alone.
+        ///
+        /// Clients and readers of an `ordered` network use no UDP. A live run leaves this fault out.
+        ///
+        /// ```toml
+        /// do.throttle-udp = { target = "client-1", mean_gap = "30s", lasts = "2m", kib = 4 }
+        /// ```
+        ThrottleUdp = "throttle-udp" {
+            /// The affected node. A selector is evaluated again for each injection.
+            target: NodeRef,
+            /// The mean of the random time before each injection.
+            ///
+            /// The time does not run while the fault affects `at_once` nodes.
+            mean_gap: Span,
+            /// How long each injection lasts.
+            lasts: Spread<Span>,
+            /// The bandwidth in KiB per second, in each direction.
+            kib: Int<1, 1_000_000>,
+        }
         /// Breaks all connections of a node. Data in flight is lost.
         ///
         /// ```toml
@@ -308,6 +327,7 @@ impl FaultDo {
             | Self::Omit { target, mean_gap, .. }
             | Self::SlowCpu { target, mean_gap, .. }
             | Self::Narrow { target, mean_gap, .. }
+            | Self::ThrottleUdp { target, mean_gap, .. }
             | Self::Reset { target, mean_gap, .. }
             | Self::Drift { target, mean_gap, .. }
             | Self::Clock { target, mean_gap, .. } => (target, *mean_gap),

@@ -283,6 +283,8 @@ words! {
         OffersListed = "offers-listed",
         /// A node takes a description only from a server.
         OffersFromServers = "offers-from-servers",
+        /// A client that keeps missing rounds on one route takes the other.
+        RouteJudged = "route-judged",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.

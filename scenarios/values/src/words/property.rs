@@ -81,7 +81,8 @@ words! {
         Blame = "blame",
         /// A connected client misses no round without a reason, and nodes rejoin after faults.
         ///
-        /// These two rules are checked only until a node becomes Byzantine.
+        /// A client whose only fault is throttled UDP is in one of ten rounds. These rules are checked only until a node
+        /// becomes Byzantine.
         Participation = "participation",
         /// After 45 s without a fault or change, the leader stays and no round with enough clients is abandoned.
         ///
