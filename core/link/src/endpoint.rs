@@ -10,7 +10,7 @@
 //! - `access`: which links of a private instance get rounds and history
 //! - `freezes`: when this node itself did not run; `overload`: the connections that its limits have cost
 //! - `readers`: the limits on readers that are exempt from attestation
-//! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled
+//! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled; `routes`: over UDP or TCP
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
 //! - `offers`: the descriptions that the peers' operators have applied
 //! - `work`: the keyring's jobs; `view`: the status; `written`: write tracking for small files
@@ -36,6 +36,7 @@ mod overload;
 mod peers;
 mod readers;
 mod records;
+mod routes;
 mod start;
 mod statements;
 mod view;
@@ -76,6 +77,7 @@ pub use self::links::{Entry, Gone, Linked, Links};
 use self::offers::Offers;
 use self::overload::Overload;
 use self::records::LastForms;
+use self::routes::RouteChoice;
 pub use self::start::{RESEND, Startup};
 pub use self::written::Written;
 use crate::config::{Config, PeerAddress};
@@ -169,6 +171,7 @@ pub struct Endpoint<H: Host> {
     other_params: BTreeMap<RoundParams, Time>,
 
     dials: BTreeMap<Address, Dial>,
+    routes: RouteChoice,
     /// The signed addresses of servers and aggregators.
     pub book: PeerBook,
     listener: Option<Listener>,
@@ -211,6 +214,7 @@ impl<H: Host> Endpoint<H> {
         let (mut alarm, mut expiry) = (Alarm::new(), Alarm::new());
         loop {
             let now = self.host.now();
+            driver.review_route(self, now);
             let is_housekeeping = self.housekeeping_at <= now;
             self.tick(driver, now);
             self.run_effects(driver);
@@ -360,6 +364,9 @@ impl<H: Host> Endpoint<H> {
                         )));
                     }
                 }
+                if let LinkError::Closed(_) = error {
+                    self.note_loss(id);
+                }
                 self.closed(driver, id, None);
             }
             LoopEvent::Worked(job, worked) => self.worked(driver, &job, worked),
@@ -477,6 +484,7 @@ impl<H: Host> Endpoint<H> {
         for id in self.links.overdue(now) {
             if let Some(entry) = self.links.get(id).filter(|entry| entry.stage() == Stage::Fresh) {
                 self.rejected("hello", "overdue", entry.peer);
+                self.note_loss(id);
             }
             self.closed(driver, id, None);
         }

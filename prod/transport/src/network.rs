@@ -6,7 +6,6 @@
 //! - [`framing`]: messages on a stream
 //! - `connection`: one connection; `inbound` and `outbound`: its two halves
 //! - `dial`, `listener`: open and accept connections; `waiting`: those that may be evicted
-//! - `fallback`: when a client leaves UDP, and returns to it
 //! - `tunnel`: QUIC over TCP; [`packets`]: its frames; `proxy`: its stream through a proxy
 //! - `reset`: ends the connections of a crashed process
 //! - [`tls`]: TLS with raw public keys; `hybrid`: its post-quantum key exchange
@@ -31,14 +30,14 @@ use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
 use zipnet_link::connection::limits::TurnedAway;
-use zipnet_link::connection::transport::{Address, Channel, Connection as _, IDLE_TIMEOUT, Link, LinkError};
+use zipnet_link::connection::route::Route;
+use zipnet_link::connection::transport::{Address, Channel, IDLE_TIMEOUT, Link, LinkError};
 use zipnet_link::status::Diagnostic;
 
 use crate::addresses::tcp_not_bound;
 
 mod connection;
 mod dial;
-mod fallback;
 pub mod framing;
 mod hybrid;
 mod inbound;
@@ -57,8 +56,7 @@ mod unanswered;
 mod waiting;
 
 pub use connection::QuicConnection;
-use dial::Dial;
-use fallback::UdpRecords;
+use dial::{Dial, Failures};
 use listener::{Listener, TcpAcceptor};
 use tunnel::Tunnels;
 pub use unanswered::Unanswered;
@@ -116,8 +114,8 @@ struct Inner {
     limits: Limits,
     listener: Listener,
     incoming: tokio::sync::Mutex<mpsc::Receiver<QuicConnection>>,
-    /// The operator's message for each address whose last dial failed.
-    failures: Mutex<BTreeMap<Address, String>>,
+    /// The addresses whose last dial failed.
+    failures: Mutex<BTreeMap<Address, Failures>>,
     /// The message for the operator while the TCP port cannot be bound.
     tcp_failure: Arc<Mutex<Option<String>>>,
     /// The tasks that accept handshakes. They keep the ports open until this is dropped.
@@ -134,10 +132,10 @@ struct Udp {
     endpoint: quinn::Endpoint,
     local: SocketAddr,
     /// The configuration of outbound connections.
-    client: Mutex<quinn::ClientConfig>,
-    /// Whether a dial also tries TCP.
+    client: rustls::ClientConfig,
+    client_transport: Mutex<Arc<TransportConfig>>,
+    /// Whether the node may also dial over TCP.
     falls_back: AtomicBool,
-    records: UdpRecords,
 }
 
 impl QuicLink {
@@ -155,8 +153,6 @@ impl QuicLink {
         let transport = Arc::new(transport(limits));
         let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server(identity)));
         server.transport_config(Arc::clone(&transport)).migration(true);
-        let mut client = quinn::ClientConfig::new(Arc::new(tls::client(identity)));
-        client.transport_config(transport);
 
         let socket = bind_socket(listen)?;
         let local = socket.local_addr()?;
@@ -166,9 +162,9 @@ impl QuicLink {
         let udp = Udp {
             endpoint: endpoint.clone(),
             local,
-            client: Mutex::new(client),
+            client: tls::client_config(identity),
+            client_transport: Mutex::new(transport),
             falls_back: false.into(),
-            records: UdpRecords::new(),
         };
         let address = advertise.unwrap_or_else(|| Address(reachable(local).to_string()));
         let link = Self::new(identity, Socket::Udp(udp), address, limits);
@@ -241,10 +237,10 @@ impl QuicLink {
     pub fn only_dial(&self) {
         let Some(udp) = self.udp() else { return };
         udp.endpoint.set_server_config(None);
-        udp.client().transport_config(Arc::new(dialling_transport(self.0.limits)));
+        *lock(&udp.client_transport) = Arc::new(dialling_transport(self.0.limits));
     }
 
-    /// Makes later dials use TCP while UDP fails.
+    /// Offers TCP as a second route. The endpoint decides when to take it.
     pub(crate) fn fall_back_to_tcp(&self) {
         if let Some(udp) = self.udp() {
             udp.falls_back.store(true, Ordering::Relaxed);
@@ -259,7 +255,7 @@ impl QuicLink {
     /// Why the last dial of `address` failed, if it did.
     #[must_use]
     pub fn why_unreachable(&self, address: &Address) -> Option<String> {
-        lock(&self.0.failures).get(address).cloned()
+        lock(&self.0.failures).get(address).map(Failures::to_string)
     }
 
     /// Waits up to `within`, ideally [`FAREWELL`], for closed connections to drain, then closes the rest.
@@ -281,12 +277,6 @@ impl QuicLink {
             Socket::Udp(udp) => Some(udp),
             Socket::Proxy(_) => None,
         }
-    }
-}
-
-impl Udp {
-    fn client(&self) -> MutexGuard<'_, quinn::ClientConfig> {
-        lock(&self.client)
     }
 }
 
@@ -316,22 +306,19 @@ impl Link for QuicLink {
     }
 
     async fn dial_for(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
-        let dial = Dial { link: &self.0, address, wanted };
-        let dialled = dial.run().await;
+        let route = if self.udp().is_some() { Route::Udp } else { Route::Proxy };
+        Dial::new(&self.0, address, wanted).run(route).await
+    }
 
-        let why = match &dialled {
-            Ok(connection) if dial.is_wanted(connection) => None,
-            Ok(connection) => Some(format!(
-                "another peer, {}, answers there; check the peer id and the address",
-                connection.peer().short()
-            )),
-            Err(why) => Some(why.clone()),
-        };
-        match why {
-            Some(why) => lock(&self.0.failures).insert(address.clone(), why),
-            None => lock(&self.0.failures).remove(address),
-        };
-        dialled.map_err(|_| LinkError::Unreachable)
+    fn can_fall_back(&self) -> bool {
+        self.udp().is_some_and(|udp| udp.falls_back.load(Ordering::Relaxed))
+    }
+
+    async fn dial_over_tcp(&self, address: &Address, wanted: &[PeerId]) -> Result<QuicConnection, LinkError> {
+        if !self.can_fall_back() {
+            return Err(LinkError::Unreachable);
+        }
+        Dial::new(&self.0, address, wanted).run(Route::Tcp).await
     }
 
     async fn accept(&self) -> Result<QuicConnection, LinkError> {

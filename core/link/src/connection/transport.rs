@@ -9,7 +9,7 @@ use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 
 use super::limits::TurnedAway;
-use super::route::Path;
+use super::route::{Path, Route};
 use crate::status::Diagnostic;
 
 /// The longest address. A DNS name may have 253 characters, but server names are far shorter.
@@ -67,13 +67,28 @@ pub trait Link: Clone + Send + Sync + 'static {
     /// A caller that needs a specific peer checks [`Connection::peer`] afterwards.
     fn dial(&self, address: &Address) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send;
 
-    /// Like [`Link::dial`]. Where a name has several addresses, prefers one at which one of the `wanted` peers answers.
+    /// Like [`Link::dial`], for one of the `wanted` peers, or for any if there are none. A real transport shows this
+    /// node's id to no other peer. The default does, so the caller still checks [`Connection::peer`].
     fn dial_for(
         &self,
         address: &Address,
         _wanted: &[PeerId],
     ) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send {
         self.dial(address)
+    }
+
+    /// Whether TCP is a second route, besides the UDP of [`Link::dial`]. It never is with a proxy.
+    fn can_fall_back(&self) -> bool {
+        false
+    }
+
+    /// Like [`Link::dial_for`], over TCP. It fails unless the link [can fall back](Link::can_fall_back).
+    fn dial_over_tcp(
+        &self,
+        _address: &Address,
+        _wanted: &[PeerId],
+    ) -> impl Future<Output = Result<Self::Connection, LinkError>> + Send {
+        async { Err(LinkError::Unreachable) }
     }
 
     /// The next connection that another node opened. One task at a time may wait here.
@@ -113,6 +128,11 @@ pub trait Connection: Clone + Send + Sync + 'static {
     /// What carries the connection, if the transport has a choice.
     fn path(&self) -> Option<Path> {
         None
+    }
+
+    /// The route of its [path](Connection::path). A transport that measures no round trip implements only this.
+    fn route(&self) -> Route {
+        self.path().map_or(Route::Udp, |path| path.route)
     }
 
     /// Says that the peer is a member of the committee or a registered client, so that no other peer may take this

@@ -22,6 +22,7 @@ use super::links::Links;
 use super::offers::Offers;
 use super::overload::Overload;
 use super::peers::RENEWAL_MIN;
+use super::routes::RouteChoice;
 use super::{Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
@@ -202,6 +203,7 @@ impl<H: Host> Startup<H> {
             refusals: BTreeMap::new(),
             other_params: BTreeMap::new(),
             dials: BTreeMap::new(),
+            routes: RouteChoice::default(),
             listener,
             members: BTreeSet::new(),
             remembered: Remembered::new(known),

@@ -1,23 +1,23 @@
-//! Opens connections: over UDP, over TCP when UDP fails, or only through a proxy.
+//! Opens connections: over UDP, over TCP, or only through a proxy. The endpoint chooses between the first two.
 
-use core::pin::pin;
+use core::fmt;
 use core::time::Duration;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use futures_util::StreamExt as _;
-use futures_util::future::{Either, select};
 use futures_util::stream::FuturesUnordered;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use zipnet_core::types::id::PeerId;
-use zipnet_link::connection::route::{Route, UDP_HEAD_START};
-use zipnet_link::connection::transport::{Address, Connection as _};
+use zipnet_link::connection::route::Route;
+use zipnet_link::connection::transport::{Address, LinkError};
 
-use super::fallback::return_to_udp;
-use super::{HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, proxy, tls};
+use super::tls::WantedKeys;
+use super::{
+    HANDSHAKE_TIMEOUT, Inner, QuicConnection, Socket, TUNNEL_HANDSHAKE_TIMEOUT, Udp, lock, proxy, tls,
+};
 
 /// The delay between dials to successive addresses of one name.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -28,24 +28,60 @@ const _: () = assert!(HEAD_START.as_millis() * (ADDRESSES_MAX as u128) < HANDSHA
 /// The error is the operator's message.
 type Dialled = Result<QuicConnection, String>;
 
-/// One dial of an address.
-pub(super) struct Dial<'a> {
-    pub(super) link: &'a Arc<Inner>,
-    pub(super) address: &'a Address,
-    /// Any peer will do if this is empty.
-    pub(super) wanted: &'a [PeerId],
+/// The operator's messages for the dials of one address that have failed since the last success.
+#[derive(Default)]
+pub(super) struct Failures {
+    /// Over UDP, or through the proxy.
+    first_route: Option<String>,
+    over_tcp: Option<String>,
 }
 
-impl Dial<'_> {
-    pub(super) async fn run(&self) -> Dialled {
-        match &self.link.socket {
-            Socket::Udp(udp) => self.directly(udp).await,
+/// One dial of an address, on one route.
+pub(super) struct Dial<'a> {
+    link: &'a Inner,
+    address: &'a Address,
+    wanted: Arc<WantedKeys>,
+}
+
+impl<'a> Dial<'a> {
+    /// Any peer will do if `wanted` is empty.
+    pub(super) fn new(link: &'a Inner, address: &'a Address, wanted: &[PeerId]) -> Self {
+        Self { link, address, wanted: WantedKeys::new(wanted) }
+    }
+
+    /// Dials, and notes why that has failed. A link with a proxy takes no other route.
+    pub(super) async fn run(&self, route: Route) -> Result<QuicConnection, LinkError> {
+        let dialled = match &self.link.socket {
+            Socket::Udp(udp) => self.directly(udp, route).await,
             Socket::Proxy(proxy) => self.through(proxy).await,
+        };
+
+        let mut failures = lock(&self.link.failures);
+        match dialled {
+            Ok(connection) => {
+                failures.remove(self.address);
+                Ok(connection)
+            }
+            Err(why) => {
+                let why = Some(self.explain(why));
+                let failures = failures.entry(self.address.clone()).or_default();
+                match route {
+                    Route::Udp | Route::Proxy => failures.first_route = why,
+                    Route::Tcp => failures.over_tcp = why,
+                }
+                Err(LinkError::Unreachable)
+            }
         }
     }
 
-    pub(super) fn is_wanted(&self, connection: &QuicConnection) -> bool {
-        self.wanted.is_empty() || self.wanted.contains(&connection.peer())
+    /// A wrong peer says more than the failures at a name's other addresses.
+    fn explain(&self, why: String) -> String {
+        match self.wanted.refused() {
+            Some(peer) => {
+                format!("another peer, {}, answers there; check the peer id and the address", peer.short())
+            }
+            None => why,
+        }
     }
 
     async fn through(&self, connector: &proxy::Connector) -> Dialled {
@@ -53,7 +89,7 @@ impl Dial<'_> {
         self.tunnel(stream, Route::Proxy).await
     }
 
-    async fn directly(&self, udp: &Udp) -> Dialled {
+    async fn directly(&self, udp: &Udp, route: Route) -> Dialled {
         let until = Instant::now() + HANDSHAKE_TIMEOUT;
         let found = match timeout_at(until, tokio::net::lookup_host(&self.address.0)).await {
             Ok(Ok(found)) => Vec::from_iter(found.take(ADDRESSES_MAX)),
@@ -63,49 +99,16 @@ impl Dial<'_> {
             }
         };
 
-        if !udp.falls_back.load(Ordering::Relaxed) {
-            return self.over_udp(udp, &found, until).await;
-        }
-
-        let connection = if udp.records.is_avoided(self.address) {
-            self.preferring_tcp(udp, &found, until).await?
+        if route == Route::Tcp {
+            self.first_to_answer(udp, &found, |to| self.over_tcp(udp, to, until)).await
         } else {
-            self.preferring_udp(udp, &found, until).await?
-        };
-        if connection.route() == Route::Udp {
-            drop(tokio::spawn(udp.records.clone().follow(self.address.clone(), connection.downgrade())));
-        }
-        Ok(connection)
-    }
-
-    async fn preferring_tcp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
-        match self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await {
-            Ok(connection) if self.is_wanted(&connection) => Ok(connection),
-            Ok(_) | Err(_) => self.over_udp(udp, found, Instant::now() + HANDSHAKE_TIMEOUT).await,
-        }
-    }
-
-    async fn preferring_udp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
-        let over_udp = self.over_udp(udp, found, until);
-        let over_tcp = async {
-            sleep(UDP_HEAD_START).await;
-            self.first_wanted(udp, found, |to| self.over_tcp(udp, to, until)).await
-        };
-
-        let both = |udp: String, tcp: String| format!("{udp}; over TCP: {tcp}");
-        match select(pin!(over_udp), pin!(over_tcp)).await {
-            Either::Left((Ok(connection), _)) => Ok(connection),
-            Either::Left((Err(udp), over_tcp)) => over_tcp.await.map_err(|tcp| both(udp, tcp)),
-            Either::Right((Ok(connection), _)) if self.is_wanted(&connection) => Ok(connection),
-            Either::Right((other, over_udp)) => {
-                over_udp.await.or_else(|udp| other.map_err(|tcp| both(udp, tcp)))
-            }
+            self.over_udp(udp, &found, until).await
         }
     }
 
     pub(super) async fn over_udp(&self, udp: &Udp, found: &[SocketAddr], until: Instant) -> Dialled {
         let handshake = async |to: SocketAddr| {
-            let config = udp.client().clone();
+            let config = tls::client_for(&udp.client, &self.wanted, &lock(&udp.client_transport));
             let connecting = udp
                 .endpoint
                 .connect_with(config, to, tls::SERVER_NAME)
@@ -116,18 +119,16 @@ impl Dial<'_> {
             QuicConnection::new(quic, Route::Udp, Some(self.address.clone()), self.link.limits)
                 .ok_or_else(|| format!("{to} presented no key"))
         };
-        self.first_wanted(udp, found, &handshake).await
+        self.first_to_answer(udp, found, &handshake).await
     }
 
     async fn over_tcp(&self, udp: &Udp, to: SocketAddr, until: Instant) -> Dialled {
         let stream = timeout_at(until, open_stream(udp.local, to)).await.map_err(|_| "no answer")?;
-        let connection = self.tunnel(stream.map_err(|reason| reason.to_string())?, Route::Tcp).await?;
-        drop(tokio::spawn(return_to_udp(Arc::downgrade(self.link), connection.downgrade(), to)));
-        Ok(connection)
+        self.tunnel(stream.map_err(|reason| reason.to_string())?, Route::Tcp).await
     }
 
     async fn tunnel(&self, stream: TcpStream, route: Route) -> Dialled {
-        let tunnel = timeout(TUNNEL_HANDSHAKE_TIMEOUT, self.link.tunnels.dial(stream)).await;
+        let tunnel = timeout(TUNNEL_HANDSHAKE_TIMEOUT, self.link.tunnels.dial(stream, &self.wanted)).await;
         let tunnel = tunnel.map_err(|_| no_answer(TUNNEL_HANDSHAKE_TIMEOUT))?;
         let tunnel = tunnel.map_err(|reason| format!("the handshake failed: {reason}"))?;
 
@@ -138,9 +139,9 @@ impl Dial<'_> {
         Ok(connection)
     }
 
-    /// Returns the first connection to a wanted peer, or else to the first peer that answered. The attempts are
-    /// staggered and run concurrently, so a dead address does not block later ones.
-    async fn first_wanted<F: Future<Output = Dialled>>(
+    /// Returns the first connection that succeeds. The attempts are staggered and run concurrently, so a dead address
+    /// does not block later ones.
+    async fn first_to_answer<F: Future<Output = Dialled>>(
         &self,
         udp: &Udp,
         found: &[SocketAddr],
@@ -156,15 +157,25 @@ impl Dial<'_> {
             });
         }
 
-        let (mut why, mut other) = ("the name has no address".to_owned(), None);
+        let mut why = "the name has no address".to_owned();
         while let Some(result) = attempts.next().await {
             match result {
-                Ok(connection) if self.is_wanted(&connection) => return Ok(connection),
-                Ok(connection) => _ = other.get_or_insert(connection),
+                Ok(connection) => return Ok(connection),
                 Err(reason) => why = reason,
             }
         }
-        other.ok_or(why)
+        Err(why)
+    }
+}
+
+impl fmt::Display for Failures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (&self.first_route, &self.over_tcp) {
+            (Some(udp), Some(tcp)) if udp != tcp => write!(f, "{udp}; over TCP: {tcp}"),
+            (Some(why), _) => f.write_str(why),
+            (None, Some(tcp)) => write!(f, "over TCP: {tcp}"),
+            (None, None) => Ok(()),
+        }
     }
 }
 
