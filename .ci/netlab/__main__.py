@@ -1,6 +1,7 @@
 """Sets up the nodes' network, and runs the checks or the measurements side by side."""
 
 import sys
+import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -25,8 +26,19 @@ def main() -> None:
 
     set_up_nodes()
     with ThreadPoolExecutor(len(tasks)) as pool:
-        for running in [pool.submit(task) for task in tasks]:
-            print(running.result(), flush=True)
+        results = [pool.submit(report, task) for task in tasks]
+    if not all(result.result() for result in results):
+        sys.exit("error: not everything passed; the logs are in out/networks")
+
+
+def report(task: Callable[[], str]) -> bool:
+    """Prints the task's result or its failure, so that one failure hides no other. Returns whether it passed."""
+    try:
+        print(task(), flush=True)
+    except Exception:
+        traceback.print_exc()
+        return False
+    return True
 
 
 main()

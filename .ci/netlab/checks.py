@@ -1,16 +1,20 @@
 """What a member without UDP, or with a proxy, can rely on. Each check returns what it has seen."""
 
+import itertools
 import socket
 import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
 
-from .instance import Instance, Member, get, start, until
+from . import squid
+from .instance import FAST, Instance, Member, get, start, until
+from .measurements import throttle
 from .site import NODES, NODES_NAME, Flow, Site
+from .tor import Tor
 
-FAST = "--round-period 1s --send-delay 0"
 PASSWORD = "pass-4f1c"
+THROTTLED_ROUNDS_MAX = 10
 
 
 def take_part(instance: Instance, site: Site, route: str, **variables: str) -> Member:
@@ -33,18 +37,26 @@ def without_udp() -> str:
     instance = Instance("blocked", 2, FAST)
     site = Site(blocks_udp=True)
     member = take_part(instance, site, "over TCP")
-    assert "zipnet_" in get(f"http://127.0.0.1:{instance.aggregator_port}/metrics")
-    public = subprocess.run(["curl", "--silent", "--noproxy", "*", f"{NODES}:{instance.aggregator_port}/metrics"])
-    assert public.returncode != 0, "the metrics are served at the public address"
+    metrics = instance.setting("aggregator-1", "ZIPNET_METRICS")
+    assert "zipnet_" in get(f"http://{metrics}/metrics")
+    # A port that is forwarded to the node arrives on loopback.
+    for host in [NODES, "127.0.0.1"]:
+        public = subprocess.run(
+            ["curl", "--silent", "--noproxy", "*", f"{host}:{instance.aggregator_port}/metrics"], capture_output=True
+        )
+        assert public.returncode != 0, f"the metrics are served on the public port of {host}"
 
+    # A member keeps a route that works, so only its next dial tries UDP again.
     site.blocks_udp = False
+    member.stop()
+    member.start()
     member.await_route("over UDP")
     member.send("returned")
     member.await_message("returned")
 
     site.blocks_udp = True
     member.await_route("over TCP")
-    return "passed: without UDP, a member uses TCP, returns to UDP, and falls back again"
+    return "passed: without UDP, a member uses TCP, also if UDP stops while it runs"
 
 
 def with_only_handshakes() -> str:
@@ -53,12 +65,18 @@ def with_only_handshakes() -> str:
     site.udp_lifetime = 0.5
     member = take_part(instance, site, "over TCP")
 
-    # A probe after 30 s would succeed, and must not take the member back to UDP.
+    # Another handshake over UDP would succeed, so the member must not try one while TCP works.
     site.flows.clear()
     time.sleep(35)
     assert Flow(socket.IPPROTO_UDP, NODES, instance.aggregator_port) not in site.flows, site.flows
     member.await_round()
     return "passed: where UDP stops after its handshake, a member stays with TCP"
+
+
+def with_throttled_udp() -> str:
+    rounds = throttle("throttled")
+    assert rounds <= THROTTLED_ROUNDS_MAX, f"with throttled UDP, a member was back only after {rounds} rounds"
+    return f"passed: with throttled UDP, a member is back over TCP after {rounds} rounds"
 
 
 def through_proxy(scheme: str, port: int, command: str) -> str:
@@ -99,8 +117,66 @@ def through_socks() -> str:
 
 
 def through_http() -> str:
-    Path("tinyproxy.conf").write_text(f"Port 3128\nListen {NODES}\nTimeout 600\nBasicAuth me {PASSWORD}\n")
-    return through_proxy("http", 3128, "tinyproxy -d -c tinyproxy.conf")
+    return through_proxy("http", 3128, squid.with_password(3128, "me", PASSWORD))
 
 
-ALL: list[Callable[[], str]] = [without_udp, with_only_handshakes, through_socks, through_http]
+def through_stock_squid() -> str:
+    instance = Instance("office", 2, FAST, port=443)
+    site = Site()
+    take_part(instance, site, "through your proxy", ZIPNET_PROXY=squid.start_stock(3130))
+    assert site.flows == {Flow(socket.IPPROTO_TCP, NODES, 3130)}, site.flows
+    return "passed: a member reaches nodes on port 443 through Squid with its stock rules"
+
+
+def refused_by_stock_squid() -> str:
+    instance = Instance("refused", 1, FAST)
+    site = Site()
+    member = Member(instance, 1, site, ZIPNET_PROXY=squid.start_stock(3131))
+    until("the top of the page has Squid's answer", lambda: "403 Forbidden" in member.headline())
+
+    headline = member.headline()
+    assert "443" in headline, f"the page does not name the port that would work: {headline}"
+    assert "password" not in headline + member.log.read_text(), f"Squid asked for no password: {headline}"
+    assert site.flows == {Flow(socket.IPPROTO_TCP, NODES, 3131)}, site.flows
+    return "passed: where Squid refuses the nodes' port, the page has its answer and a next step"
+
+
+def through_tor() -> str:
+    site = Site()
+    site.forget_names()
+    tor = Tor(site)
+    instance = Instance("onion", 3, FAST)
+    tor.await_circuit()
+
+    first = take_part(instance, site, "through your proxy", ZIPNET_PROXY=tor.url)
+    second = Member(instance, 3, site, ZIPNET_PROXY=tor.url)
+    second.await_round()
+
+    tail = f"exec {site.prefix} zipnet tail --descriptor {instance.descriptor} --format json"
+    secret = str(instance.folder / "server-1/secret")
+    reader = start(instance.folder / "tail.log", tail, ZIPNET_PROXY=tor.url, ZIPNET_SECRET_FILE=secret)
+    until("the reader prints a round", (instance.folder / "tail.out").read_text)
+
+    # This server never answers, so the stream stays open.
+    with socket.create_server((NODES, 0)) as silent:
+        address = f"http://{NODES}:{silent.getsockname()[1]}"
+        curl = start(instance.folder / "curl.log", f"exec {site.prefix} curl --proxy {tor.url} {address}")
+        programs = {"member-2": first.process, "member-3": second.process, "tail": reader, "curl": curl}
+        circuits = {name: tor.await_circuits_of(process.pid) for name, process in programs.items()}
+
+    for one, other in itertools.combinations(circuits, 2):
+        assert circuits[one].isdisjoint(circuits[other]), f"{one} and {other} share a circuit: {circuits}"
+    assert site.flows <= tor.flows, site.flows
+    return "passed: through Tor, two members, a reader and curl each have their own circuits"
+
+
+ALL: list[Callable[[], str]] = [
+    without_udp,
+    with_only_handshakes,
+    with_throttled_udp,
+    through_socks,
+    through_http,
+    through_stock_squid,
+    refused_by_stock_squid,
+    through_tor,
+]

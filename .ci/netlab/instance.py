@@ -15,7 +15,9 @@ from .site import NODES_NAME, Site
 
 # These clients run beside the nodes, so that rounds go on without any member.
 DAEMONS = 2
-NODES = ["server-1", "server-2", "server-3", "aggregator-1", "client-1", "client-2"]
+LISTENERS = ["server-1", "server-2", "server-3", "aggregator-1"]
+NODES = [*LISTENERS, "client-1", "client-2"]
+FAST = "--round-period 1s --send-delay 0"
 
 _ports = itertools.count(4100)
 _opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -36,18 +38,34 @@ def start(log: Path, command: str, **variables: str) -> "subprocess.Popen[bytes]
         )
 
 
+def listens(port: int, prefix: str = "") -> bool:
+    """Whether a program accepts TCP connections on this port, beside the nodes or at the site with this prefix."""
+    return bool(subprocess.check_output(f"{prefix} ss --no-header --listening --tcp sport {port}", shell=True))
+
+
 def get(url: str) -> str:
     with _opener.open(url, timeout=20) as response:
         return str(response.read().decode())
 
 
 class Instance:
-    def __init__(self, name: str, members: int, flags: str = "", fold_deadline: str = "") -> None:
+    def __init__(
+        self, name: str, members: int, flags: str = "", fold_deadline: str = "", *, port: int | None = None
+    ) -> None:
+        """With a `port`, each server and the aggregator listens on it, at a site of its own."""
         self.folder = Path(name)
         self.descriptor = self.folder / "descriptor.json"
-        ports = [next(_ports) for _ in range(4)]
-        self.aggregator_port = ports[3]
-        *servers, aggregator = [f"{NODES_NAME}:{port}" for port in ports]
+        if port is None:
+            self.sites = {}
+            self.ports = [next(_ports) for _ in LISTENERS]
+            addresses = [f"{NODES_NAME}:{port}" for port in self.ports]
+        else:
+            self.sites = {node: Site() for node in LISTENERS}
+            self.ports = [port for _ in LISTENERS]
+            addresses = [f"{site.address}:{port}" for site in self.sites.values()]
+        self.aggregator_port = self.ports[-1]
+
+        *servers, aggregator = addresses
         subprocess.run(
             f"zipnet init {name} --instance {name}.test --servers {','.join(servers)} --aggregators {aggregator} "
             f"--clients {DAEMONS + members} --min-participants {DAEMONS} {flags}",
@@ -68,13 +86,23 @@ class Instance:
     def start_node(self, node: str) -> "subprocess.Popen[bytes]":
         role = node.split("-")[0]
         variables = {"ZIPNET_FOLD_DEADLINE": self.fold_deadline} if role == "aggregator" else {}
-        command = f"cd {self.folder / node} && exec zipnet-{role} --config node.env"
+        prefix = self.sites[node].prefix if node in self.sites else ""
+        command = f"cd {self.folder / node} && exec {prefix} zipnet-{role} --config node.env"
         return start(self.folder / f"{node}.log", command, **variables)
 
-    def participants(self) -> list[int]:
-        """How many clients took part in each confirmed round so far."""
+    def setting(self, node: str, name: str) -> str:
+        lines = (self.folder / node / "node.env").read_text().splitlines()
+        (value,) = [line.removeprefix(f"{name}=") for line in lines if line.startswith(f"{name}=")]
+        return value
+
+    def rounds(self) -> dict[int, int]:
+        """The number of each confirmed round so far, and how many clients took part in it."""
         lines = (self.folder / "reader.out").read_text().split("\n")[:-1]
-        return [record["participants"] for record in map(json.loads, lines) if record.get("confirmed")]
+        records = [record for record in map(json.loads, lines) if record.get("confirmed")]
+        return {record["round"]: record["participants"] for record in records}
+
+    def participants(self) -> list[int]:
+        return list(self.rounds().values())
 
 
 class Member:
@@ -101,6 +129,11 @@ class Member:
 
     def page(self) -> Any:
         return json.loads(self._request("state/0"))
+
+    def headline(self) -> str:
+        """The state at the top of the page, and its advice."""
+        page = self.page()
+        return f"{page['title']} {page['advice']}"
 
     def messages(self) -> list[str]:
         return [entry["text"] for entry in self.page()["entries"] if entry["kind"] == "message"]

@@ -35,11 +35,18 @@ def run(command: str) -> None:
 
 
 def set_up_nodes() -> None:
+    routes = subprocess.check_output("ip -4 route show table all; ip -6 route show table all", shell=True)
+    assert not routes, "Tor must have no route outside; start this with .ci/networks"
+
     Path("hosts").write_text(f"127.0.0.1 localhost\n{NODES} {NODES_NAME}\n")
     # A lookup that the hosts file does not answer then shows as a packet.
     Path("resolv.conf").write_text(f"nameserver {NODES}\n")
     run("mount --bind hosts /etc/hosts && mount --bind resolv.conf /etc/resolv.conf")
     run(f"ip link set lo up && ip address add {NODES}/32 dev lo")
+    # Sites reach each other through this namespace, which has no other routes.
+    Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
+    # Squid keeps files there, which must not meet those of the machine's own.
+    run("mount --types tmpfs shared /dev/shm")
 
 
 class Site:
@@ -62,12 +69,13 @@ class Site:
         self.prefix = f"nsenter --target {holder.pid} --net --mount --wd=."
 
         number = next(_numbers)
+        self.address = f"10.9.{number}.2"
         outer, inner = _open_tun(f"outer{number}"), _open_tun(f"inner{number}")
         run(f"ip link set inner{number} netns {holder.pid}")
         run(f"ip address add 10.9.{number}.1/24 dev outer{number} && ip link set outer{number} up")
         for command in [
             f"link set inner{number} addrgenmode none",
-            f"address add 10.9.{number}.2/24 dev inner{number}",
+            f"address add {self.address}/24 dev inner{number}",
             f"link set inner{number} up",
             "link set lo up",
             f"route add default dev inner{number}",
@@ -81,6 +89,14 @@ class Site:
 
     def forget_names(self) -> None:
         run(f"{self.prefix} mount --bind /dev/null /etc/hosts")
+
+    def throttle_udp(self) -> None:
+        """Lets the member send 4 kB/s over UDP, which is enough for handshakes and keep-alives, but not for rounds."""
+        rule = "meta l4proto udp limit rate over 4 kbytes/second drop"
+        # A drop at the sender's own hook would fail its system call, which a distant router cannot do.
+        chain = f"type filter hook prerouting priority 0; ip saddr {self.address} {rule};"
+        table = f"table ip throttle-{self.address} {{ chain limited {{ {chain} }}; }}"
+        subprocess.run(["nft", table], check=True)
 
     def _take(self, direction: int, source: int, under_way: "queue.Queue[tuple[float, bytes]]") -> None:
         while packet := os.read(source, 65_536):
