@@ -192,7 +192,12 @@ pub enum Seen<'a> {
         over: bool,
     },
     /// The [`Seen::Hindered`] that follows begins a fault which only throttles the node's UDP.
-    UdpThrottled,
+    UdpThrottled {
+        /// The bytes per second that pass in each direction.
+        bandwidth: u64,
+        /// Whether records reach the node with their empty slots.
+        has_full_records: bool,
+    },
     /// The process is frozen, or runs again.
     Paused {
         /// Whether it runs again.
@@ -342,7 +347,7 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::SignsLate
-            | Self::UdpThrottled
+            | Self::UdpThrottled { .. }
             | Self::SignaturesDelayed { .. }
             | Self::Paused { .. }
             | Self::Tampers { .. }

@@ -41,7 +41,8 @@ impl Machines {
                     return;
                 }
                 if begins {
-                    self.collector.look(node, now, Seen::UdpThrottled);
+                    let has_full_records = !self.compact_records;
+                    self.collector.look(node, now, Seen::UdpThrottled { bandwidth, has_full_records });
                 }
                 hinders("throttled UDP");
                 self.simulation.network().throttle_udp(self.index(node), begins.then_some(bandwidth));

@@ -11,6 +11,7 @@
 //! | one round, by a client | it has lost its link with the aggregator, declined a header, or was barred or rejected | the round that is due |
 //! | more than [`ROUNDS_MISSED_MAX`] in a row, by any node | its own fault or start | [`REJOIN`] |
 //! | [`THROTTLED_ROUNDS_MAX`] in a row, by a client with throttled UDP | it has lost a link with an aggregator before | [`ROUTE_BACKOFF`] |
+//! | the same | its records are not compact, and wait for the throttle | the time for [`THROTTLED_RECORDS`] |
 //! | a round, by everyone, because it is abandoned | a fault, start, exit, stall or change of membership at any node | [`ROUNDS_SETTLE`] |
 //! | the same | it had too few envelopes, or it ended at once after a server had declined a header | that round |
 //! | any round, by a node | it has declined a header for a lasting reason, or was refused, barred or retired | until it takes part again |
@@ -32,6 +33,10 @@ pub(crate) const ROUNDS_MISSED_MAX: u64 = 12;
 
 /// A client whose only fault is throttled UDP is in one of so many rounds (`participation`).
 pub(crate) const THROTTLED_ROUNDS_MAX: u64 = 10;
+
+/// Those rounds begin once so many full records can have passed the throttle: one that was under way, and those of the
+/// three rounds from which the client learns that it is left out (`participation`).
+pub(crate) const THROTTLED_RECORDS: u64 = 4;
 
 /// How long a client may keep its route after it has left one link, and the limit to which each further link doubles that
 /// (`participation`).

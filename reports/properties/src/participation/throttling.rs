@@ -1,7 +1,8 @@
 //! A client whose only fault is throttled UDP is in one of ten rounds, because TCP works.
 //!
 //! This holds while all nodes are honest and use TCP, and no fault affects a server or an aggregator. Rounds that are
-//! abandoned count too, unless another client may be the cause.
+//! abandoned count too, unless another client may be the cause. A client learns of its rounds through the throttle, so
+//! the count begins later if records are not compact.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -29,6 +30,8 @@ pub(super) struct Throttling {
     open: Option<OpenRound>,
     /// The last round that a server has reported as a repeat, which takes no new client.
     repeat: Option<Round>,
+    /// The size of the last broadcast.
+    record_bytes: u64,
     pub(super) cases: u64,
 }
 
@@ -45,6 +48,8 @@ struct OpenRound {
 struct Client {
     name: String,
     udp: Udp,
+    /// When the records that show its absence can have passed the throttle.
+    informed_at: Time,
     /// How many rounds it has missed since it was in one. `None` if it may have another reason to miss them.
     missed: Option<u64>,
     /// Whether another client has had trouble since then, which can stall rounds.
@@ -74,6 +79,7 @@ impl Throttling {
         match seen {
             Seen::Configured(config) => self.lacks_tcp |= !config.uses_tcp,
             Seen::Started(start) if start.is_opaque => self.lacks_tcp = true,
+            Seen::Record(record) => self.record_bytes = record.broadcast.len() as u64,
             Seen::OpensRepeat(round) => self.repeat = Some(round),
             Seen::Fact(Fact::RoundOpened { log, round, .. }) => {
                 return self.opened(now, (*log, *round), cluster);
@@ -98,7 +104,9 @@ impl Throttling {
     fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
         let client = self.clients.entry(subject.peer).or_default();
         match seen {
-            Seen::UdpThrottled if !cluster.is_faulty(subject.node) => {
+            Seen::UdpThrottled { bandwidth, has_full_records } if !cluster.is_faulty(subject.node) => {
+                let bytes = if has_full_records { self.record_bytes * grace::THROTTLED_RECORDS } else { 0 };
+                client.informed_at = now.after(Duration::from_millis(bytes * 1_000 / bandwidth));
                 client.udp = Udp::Announced;
                 client.name.clone_from(&subject.name);
                 return;
@@ -165,7 +173,7 @@ impl Throttling {
             self.cases += 1;
 
             let is_included = ended.is_finalized && ended.participants.contains(peer);
-            let may_wait = client.backoff.is_some_and(|(_, until)| now < until);
+            let may_wait = now < client.informed_at || client.backoff.is_some_and(|(_, until)| now < until);
             let is_general_stall = !ended.is_finalized && client.shares_blame;
             if is_included || may_wait || is_general_stall {
                 continue;
@@ -207,7 +215,8 @@ mod tests {
     use super::*;
     use crate::sample::{Judge, opened, peer, record};
 
-    const THROTTLE: [Seen<'_>; 2] = [Seen::UdpThrottled, Seen::Hindered { over: false }];
+    const THROTTLE: [Seen<'_>; 2] =
+        [Seen::UdpThrottled { bandwidth: 1_024, has_full_records: false }, Seen::Hindered { over: false }];
 
     /// The first round, of 3 s each, whose opening shows a violation. client-1 was in round 1, and then gets a throttle
     /// between the observations `before` and `after`.
