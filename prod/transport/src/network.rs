@@ -126,7 +126,7 @@ struct Udp {
     endpoint: quinn::Endpoint,
     local: SocketAddr,
     /// The configuration of outbound connections.
-    client: rustls::ClientConfig,
+    client: Box<rustls::ClientConfig>,
     client_transport: Mutex<Arc<TransportConfig>>,
     /// Whether the node may also dial over TCP.
     falls_back: AtomicBool,
@@ -156,7 +156,7 @@ impl QuicLink {
         let udp = Udp {
             endpoint: endpoint.clone(),
             local,
-            client: tls::client_config(identity),
+            client: Box::new(tls::client_config(identity)),
             client_transport: Mutex::new(transport),
             falls_back: false.into(),
         };
