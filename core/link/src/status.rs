@@ -270,7 +270,15 @@ impl Status {
     #[must_use]
     pub fn of(view: &View) -> Self {
         let node = NodeView::from(view);
-        let causes: Vec<_> = readiness::causes(&node).iter().map(Diagnostic::of).collect();
+        let notes = notes(&node);
+        let proxy_failure = notes.iter().find(|note| note.name == PROXY_FAILED);
+        let explain = |cause: &Cause| match proxy_failure {
+            Some(note) if cause.lacks_any_link() => {
+                Diagnostic { text: note.text.clone(), ..Diagnostic::of(cause) }
+            }
+            Some(_) | None => Diagnostic::of(cause),
+        };
+        let causes: Vec<_> = readiness::causes(&node).iter().map(explain).collect();
         let is_client = matches!(node, NodeView::Client(_));
         Self {
             instance: view.instance.clone(),
@@ -283,7 +291,7 @@ impl Status {
             }),
             ready: causes.is_empty(),
             causes,
-            notes: notes(&node),
+            notes,
             anonymity: anonymity(&node),
             uptime_s: view.uptime.as_secs(),
             group: view.group.map(|group| group.to_string()),
@@ -365,6 +373,9 @@ fn awaited(round: &RoundView, aggregator: Option<PeerId>) -> Option<String> {
         Awaits::LongerDeadline => "abandoned at its deadline".to_owned(),
     })
 }
+
+/// The note with a proxy's answer. It also explains why a client has no link.
+pub const PROXY_FAILED: &str = "proxy-failed";
 
 /// How long a client may be without an aggregator, or unregistered, before its publisher gets a `ConnectTimeout`.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);

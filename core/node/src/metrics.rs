@@ -645,6 +645,7 @@ fn escaped(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
+    use zipnet_link::connection::limits::TurnedAway;
     use zipnet_link::status::{HistoryStatus, RoundRange};
 
     use zipnet_core::crypto::key::PublicKey;
@@ -942,6 +943,9 @@ mod tests {
         let ranges = vec![range(70, 90), range(1, 30)];
         let history = HistoryStatus { ranges, holes: vec![range(5, 9)], ..HistoryStatus::default() };
         metrics.observe(Time(0), &Event::HistoryChecked(Box::new(history)));
+        for _ in 0..2 {
+            metrics.observe(Time(0), &Event::TurnedAway(TurnedAway { refused: 1, evicted: 7 }));
+        }
         assert_eq!(metrics.render(Time(0)), include_str!("metrics/aggregator.txt"));
     }
 

@@ -11,7 +11,7 @@ use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
 use zipnet_facts::variable::{
-    CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SEND_DELAY,
+    CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SECRET_FILE, SEND_DELAY,
     SEND_DELAY_MOST, SLOT_BYTES, TAG_LEN, TEST_SWITCH,
 };
 use zipnet_link::config::{
@@ -134,9 +134,11 @@ impl Config {
         // A publisher's messages come from `send`, which returns a receipt.
         variables.remove(MESSAGE);
         variables.extend(std::env::var(TEST_SWITCH).map(|value| (TEST_SWITCH.to_owned(), value)));
+        let secret_file = variables.get(SECRET_FILE).map(PathBuf::from);
         read_named_files(Role::Client, &mut variables).map_err(Mistakes)?;
-        let (node, warnings) =
+        let (mut node, warnings) =
             NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
+        node.proxy.secret_file = secret_file;
         Ok(Self {
             node,
             connect_timeout: CONNECT_TIMEOUT,

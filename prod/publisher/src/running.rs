@@ -124,7 +124,8 @@ impl Running {
         let node = open(&homes()).map_err(ConnectError::Ground)?;
         let instance = node.config.instance.name().to_owned();
         node.warnings.iter().for_each(|text| warn.tell(&Warning::new("config", text)));
-        let unanswered = Arc::new(Unanswered::new(node.link.clone(), &node.config.bootstrap));
+        let link = node.link.clone();
+        let unanswered = Arc::new(Unanswered::new(link.clone(), &node.config.bootstrap));
         let (told, mut news) = mpsc::unbounded_channel();
         let (dials, warnings) = (Arc::downgrade(&unanswered), warn.clone());
         let refusals = Arc::new(Refusals::new(&node.config));
@@ -176,8 +177,11 @@ impl Running {
         if linked == Ok(true) {
             return Ok(running);
         }
-        let failures = dials.upgrade().map(|dials| dials.unreported()).unwrap_or_default();
+        let mut failures = dials.upgrade().map(|dials| dials.unreported()).unwrap_or_default();
+        // A silent proxy may not have failed a dial yet.
+        failures.extend(link.proxy_failure().filter(|_| failures.is_empty()));
         failures.iter().for_each(|text| warn.tell(&Warning::new("unreachable", text)));
+        drop(link);
         let ended = running.end().await;
         Err(match (refused, ended) {
             (Some((peer, reason)), _) => ConnectError::Refused { peer, reason },

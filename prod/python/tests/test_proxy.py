@@ -28,7 +28,7 @@ PROGRAMS = {
     "download": "zipnet tail --descriptor descriptor.json --offline --archive http://archive.example",
     "archive": f"zipnet archive files {READER}",
     "statement": f"zipnet descriptor publish statement.json {READER} --force",
-    "deployment": "zipnet deployment publish . --force",
+    "deployment": "zipnet deployment publish . --secret-file client-1/secret --force",
     "client": "zipnet-client --config client.env",
     "rust-variables": "examples/chat descriptor.json client-1/secret",
     "rust-environment": "env ZIPNET_CONFIG=client.env examples/publish",
@@ -36,7 +36,8 @@ PROGRAMS = {
     "python-reader": "PYTHON Reader",
 }
 WITHOUT_FLAG = {"rust-variables", "rust-environment"}
-WITH_SETTINGS = {"join", "client", "rust-environment"}
+# These get their secret as text, or need none.
+WITHOUT_FOLDER = {"download", "python-publisher", "python-reader"}
 
 # What the sources say, and whether the program then uses the proxy, stops, or connects directly.
 CASES = [
@@ -46,6 +47,7 @@ CASES = [
     ({"ALL_PROXY": PROXY, "no_proxy": "*"}, "proxy"),
     ({"stored": PROXY, "XDG_STATE_HOME": "state"}, "proxy"),
     ({"settings": PROXY}, "proxy"),
+    ({"folder": PROXY}, "proxy"),
     ({"flag": PROXY, "stored": OTHER, "all_proxy": "socks4://127.0.0.1:9051"}, "proxy"),
     ({"ZIPNET_PROXY": PROXY, "all_proxy": OTHER}, "stops"),
     ({"all_proxy": PROXY, "stored": OTHER}, "stops"),
@@ -63,7 +65,8 @@ def rows():
     for program in PROGRAMS:
         for sources, expected in CASES:
             lacks_flag = "flag" in sources and program in WITHOUT_FLAG
-            if not lacks_flag and ("settings" not in sources or program in WITH_SETTINGS):
+            lacks_folder = sources.keys() & {"settings", "folder"} and program in WITHOUT_FOLDER
+            if not lacks_flag and not lacks_folder:
                 name = "-".join([program, *sources, expected])
                 yield pytest.param(program, sources, expected, id=name)
 
@@ -103,8 +106,10 @@ def test_no_packet_passes_the_proxy(binaries, group, tmp_path, program, sources,
             (tmp_path / ".local/state").mkdir(parents=True)
             (tmp_path / ".local/state/zipnet-proxy").write_text(value)
         elif source == "settings":
-            for path in (folder / "client.env", folder / "client-1/node.env"):
-                path.write_text(f"{path.read_text()}ZIPNET_PROXY={value}\n")
+            path = folder / "client-1/node.env"
+            path.write_text(f"{path.read_text()}ZIPNET_PROXY={value}\n")
+        elif source == "folder":
+            (folder / "client-1/proxy").write_text(value)
         else:
             environment[source] = value
 

@@ -3,27 +3,20 @@
 //! Besides the account's choice, a member's folder keeps the proxy with which it last ran. The folder therefore does not
 //! connect directly in another account, or under release 0.1.4, which knows only that file.
 
-use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
-use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
-use zipnet_link::config::{ConfigError, ProxyChoice, ProxySettings, ProxySource};
+use zipnet_link::config::{ConfigError, ProxyChoice, ProxySettings};
 use zipnet_transport::addresses::homes;
-use zipnet_transport::proxy;
-use zipnet_transport::settings::Sources;
+use zipnet_transport::proxy::{self, COPY};
 
 use super::deployment::rules::words::fill;
 use super::join::member_folders;
 use crate::error::CliError;
 use crate::flags;
-
-const COPY: &str = "proxy";
-/// The settings of `zipnet-client`, which may share a member's folder.
-const SETTINGS: &str = "node.env";
 
 /// The flag of a command that does not store its choice.
 pub(super) fn argument() -> Arg {
@@ -33,7 +26,7 @@ pub(super) fn argument() -> Arg {
     )
 }
 
-/// Chooses for a command with the flag of [`argument`]. `folder` is that of the member for which it dials.
+/// Chooses for a command with the flag of [`argument`]. `folder` has the key with which it dials.
 pub(super) fn choose(matches: &ArgMatches, folder: Option<&Path>) -> Result<ProxyChoice, CliError> {
     let refuse = |text: String| CliError::config([fill(&text, "error: ", "").trim_start_matches("error: ")]);
     let explicit = matches.get_one::<String>(PROXY).map(|text| text.parse()).transpose();
@@ -42,10 +35,10 @@ pub(super) fn choose(matches: &ArgMatches, folder: Option<&Path>) -> Result<Prox
 
     // The variable comes first, because it is how a new password is given.
     let mut sources = Vec::from_iter(proxy::variable(PROXY));
-    sources.extend(folder.into_iter().flat_map(named_in_settings));
-    sources.extend(folder.and_then(|folder| proxy::read(&folder.join(COPY))));
+    sources.extend(folder.into_iter().flat_map(proxy::in_folder));
     sources.extend(copies().filter_map(|path| proxy::read(&path)));
-    proxy::choose(&ProxySettings { explicit, sources }).map_err(|mistake| refuse(mistake.to_string()))
+    proxy::choose(&ProxySettings { explicit, sources, secret_file: None })
+        .map_err(|mistake| refuse(mistake.to_string()))
 }
 
 /// Makes this the choice of the account, and of the member in this folder.
@@ -62,15 +55,4 @@ pub(super) fn store(choice: &ProxyChoice, folder: &Path) -> io::Result<()> {
 
 fn copies() -> impl Iterator<Item = PathBuf> {
     member_folders(&homes()).map(|folder| folder.join(COPY))
-}
-
-fn named_in_settings(folder: &Path) -> Vec<ProxySource> {
-    let path = folder.join(SETTINGS);
-    if !path.exists() {
-        return Vec::new();
-    }
-    match Sources::collect(Role::Client, Some(path), &BTreeMap::new()) {
-        Ok(settings) => settings.proxy.sources,
-        Err(file) => vec![ProxySource { name: file.path, choice: Err(file.reasons.join("; ")) }],
-    }
 }

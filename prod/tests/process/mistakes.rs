@@ -200,6 +200,20 @@ fn a_wrong_layout_is_refused_by_name_and_costs_no_state() {
 }
 
 #[test]
+fn metrics_at_the_port_of_the_links_are_not_served() {
+    let instance = Instance::start(1, |node| {
+        let address = reserved_address().to_string();
+        node.set("ZIPNET_LISTEN", &address);
+        node.set("ZIPNET_METRICS", address);
+    });
+    let node = &instance.servers[0];
+    node.process().wait_text("the metrics are off");
+
+    let mut stream = std::net::TcpStream::connect(&node.variables["ZIPNET_LISTEN"]).unwrap();
+    assert_eq!(crate::support::exchange(&mut stream, "/status"), None);
+}
+
+#[test]
 fn the_same_layout_on_all_nodes_is_accepted_and_shows_in_the_metrics() {
     let instance = Instance::start(2, |node| {
         patient(node);

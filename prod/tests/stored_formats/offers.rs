@@ -35,17 +35,25 @@ fn an_offer_has_its_operators_whole_description() {
 }
 
 #[test]
-fn the_folders_and_the_installed_server_need_no_change() {
+fn the_upgrade_only_moves_the_metrics() {
     let folders = Folders::unpack(STORED);
-    for owner in ["bob", "carol"] {
-        let checked = folders.zipnet(&format!("deployment check {owner}"));
-        checked
-            .assert_code(1)
-            .assert_stdout("No file changes")
-            .assert_stdout("Anybody can read this instance");
+    folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("is up to date");
+
+    for (owner, node) in [("alice", "server"), ("bob", "server"), ("carol", "server"), ("dave", "aggregator")]
+    {
+        let file = format!("{owner}/{node}/node.env");
+        folders.zipnet(&format!("deployment check {owner}")).assert_code(1).assert_stdout("ZIPNET_METRICS");
+        folders.zipnet(&format!("deployment apply {owner}")).assert_code(0);
+
+        let before = stored(&file);
+        let metrics = before.lines().find(|line| line.starts_with("ZIPNET_METRICS=")).unwrap();
+        assert_eq!(folders.read(&file), before.replace(metrics, &metrics.replace(":4", ":14")));
     }
     folders.zipnet("deployment check dave").assert_code(0).assert_stdout("Nothing needs to change");
-    folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("is up to date");
+    let checked = folders.zipnet("deployment check bob");
+    checked.assert_code(1).assert_stdout("No file changes").assert_stdout("Anybody can read this instance");
+
+    folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("ZIPNET_METRICS");
 }
 
 /// Operators of two releases would otherwise wait for each other, although they have applied the same change.

@@ -32,7 +32,7 @@ use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
 use zipnet_link::connection::limits::TurnedAway;
 use zipnet_link::connection::route::Route;
 use zipnet_link::connection::transport::{Address, Channel, IDLE_TIMEOUT, Link, LinkError};
-use zipnet_link::status::Diagnostic;
+use zipnet_link::status::{Diagnostic, PROXY_FAILED};
 
 use crate::addresses::tcp_not_bound;
 
@@ -232,6 +232,15 @@ impl QuicLink {
         Ok(first_failure)
     }
 
+    /// Why the proxy has recently given no connection, with a next step.
+    #[must_use]
+    pub fn proxy_failure(&self) -> Option<String> {
+        match &self.0.socket {
+            Socket::Udp(_) => None,
+            Socket::Proxy(connector) => connector.failure(),
+        }
+    }
+
     /// Stops accepting inbound connections, and asks for fewer acknowledgements on later dials. Clients call this, since
     /// peers never need to dial them.
     pub fn only_dial(&self) {
@@ -334,7 +343,9 @@ impl Link for QuicLink {
             Socket::Udp(_) => {
                 lock(&self.0.tcp_failure).clone().map(|text| Diagnostic::new("no-tcp", &[], text))
             }
-            Socket::Proxy(connector) => connector.note(),
+            Socket::Proxy(connector) => {
+                connector.failure().map(|text| Diagnostic::new(PROXY_FAILED, &[], text))
+            }
         };
         Vec::from_iter(note)
     }

@@ -3,13 +3,16 @@
 //! A direct connection shows the operators a member's address. So no source is ignored in favor of another: unless the
 //! choice is explicit, all that say anything must agree.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use zipnet_core::types::id::{Digest, Role};
 use zipnet_facts::variable::PROXY;
 use zipnet_input::Replacement;
 use zipnet_link::config::{ConfigError, Proxy, ProxyChoice, ProxyProtocol, ProxySettings, ProxySource};
 
+use crate::settings::Sources;
 use crate::system;
 
 /// The variables with which a shell sends all programs through a proxy.
@@ -18,6 +21,10 @@ pub const ALL_PROXY: [&str; 2] = ["all_proxy", "ALL_PROXY"];
 /// The file with the account's choice. It is not in the folder `zipnet`, whose entries are instances.
 const FILE: &str = "zipnet-proxy";
 
+/// The file in which a member's folder keeps the proxy with which it last ran.
+pub const COPY: &str = "proxy";
+/// The settings of `zipnet-client`, which may share a member's folder.
+const SETTINGS: &str = "node.env";
 /// Tor takes the password of this user as a label, and gives streams with different labels different circuits.
 const TOR_ISOLATION_USER: &str = "<torS0X>0";
 
@@ -28,6 +35,7 @@ const TOR_ISOLATION_USER: &str = "<torS0X>0";
 pub fn choose(settings: &ProxySettings) -> Result<ProxyChoice, ConfigError> {
     let mut sources = settings.sources.clone();
     sources.extend(variable(PROXY));
+    sources.extend(settings.secret_file.iter().filter_map(|file| file.parent()).flat_map(in_folder));
 
     // `all_proxy` is meant for all programs, so a user must be able to exempt this one.
     let is_exempt = sources.iter().any(|source| source.choice == Ok(ProxyChoice::Direct));
@@ -77,6 +85,23 @@ fn is_same_route(one: &ProxyChoice, other: &ProxyChoice) -> bool {
 pub fn variable(name: &str) -> Option<ProxySource> {
     let value = std::env::var_os(name).filter(|value| !value.is_empty())?;
     Some(ProxySource::new(name, &value.to_string_lossy()))
+}
+
+/// What a member's folder says. It goes with the member's key, also to another account.
+#[must_use]
+pub fn in_folder(folder: &Path) -> Vec<ProxySource> {
+    let (settings, copy) = (folder.join(SETTINGS), folder.join(COPY));
+    let collected =
+        settings.exists().then(|| Sources::collect(Role::Client, Some(settings), &BTreeMap::new()));
+    let mut sources = match collected {
+        None => Vec::new(),
+        Some(Ok(settings)) => settings.proxy.sources,
+        Some(Err(file)) => vec![ProxySource { name: file.path, choice: Err(file.reasons.join("; ")) }],
+    };
+    if !copy.is_dir() {
+        sources.extend(read(&copy));
+    }
+    sources
 }
 
 /// A file with a proxy's URL, unless it does not exist. One that cannot be read never means a direct connection.
@@ -145,7 +170,7 @@ pub(crate) struct Isolation(String);
 
 impl Isolation {
     pub(crate) fn draw() -> Self {
-        Self(zipnet_core::types::id::Digest(system::random()).to_string())
+        Self(Digest(system::random()).to_string())
     }
 
     pub(crate) fn label(&self) -> &str {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, PROXY, TEST_SWITCH};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, PROXY, SECRET_FILE, TEST_SWITCH};
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_link::config::{ConfigError, ProxySettings, ProxySource, is_plain_name, is_plain_value};
 use zipnet_link::config::{content_key, read_files};
@@ -136,6 +136,7 @@ impl Sources {
             self.note_proxy(&value, &origin);
         }
         self.values.insert(name.to_owned(), (value, origin));
+        self.proxy.secret_file = self.values.get(SECRET_FILE).map(|(path, _)| path.into());
     }
 
     fn note_proxy(&mut self, value: &str, origin: &Origin) {

@@ -4,6 +4,7 @@ use core::fmt;
 use core::net::SocketAddr;
 use core::num::NonZeroU16;
 use core::str::FromStr;
+use std::path::PathBuf;
 
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zipnet_facts::variable::PROXY;
@@ -20,6 +21,8 @@ pub struct ProxySettings {
     pub explicit: Option<ProxyChoice>,
     /// The sources that only this client has, such as its configuration file.
     pub sources: Vec<ProxySource>,
+    /// The file of its secret. The folder around it may be a member's, and name a proxy.
+    pub secret_file: Option<PathBuf>,
 }
 
 /// A variable or a file that says how to connect.

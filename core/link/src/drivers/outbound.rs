@@ -5,11 +5,12 @@ use std::time::Duration;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 
+use crate::connection::transport::Link as _;
 use crate::endpoint::Endpoint;
 use crate::endpoint::driver::{DialTargets, Peers};
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{CONNECT_TIMEOUT, Diagnostic, connect_timeout};
+use crate::status::{CONNECT_TIMEOUT, Diagnostic, PROXY_FAILED, connect_timeout};
 
 /// Dials aggregators always, and servers only while the node `searches`. Otherwise every server would hold a link with
 /// every client.
@@ -93,7 +94,12 @@ impl Warnings {
             && !self.is_outage_logged
         {
             self.is_outage_logged = true;
-            endpoint.host.observe(Event::Warned(connect_timeout(endpoint.config.instance.name(), answers)));
+            let proxy_failure =
+                endpoint.host.link().notes().into_iter().find(|note| note.name == PROXY_FAILED);
+            endpoint.host.observe(Event::Warned(match proxy_failure {
+                Some(note) if !answers => format!("ConnectTimeout: {}", note.text),
+                Some(_) | None => connect_timeout(endpoint.config.instance.name(), answers),
+            }));
         }
     }
 

@@ -358,6 +358,14 @@ impl Cause {
         }
     }
 
+    /// Whether it says that a client or reader has reached nobody, without knowing why.
+    pub(crate) const fn lacks_any_link(&self) -> bool {
+        matches!(
+            self,
+            Self::NoAggregatorKnown | Self::NobodyLinked | Self::ConnectTimeout { answers: false, .. }
+        )
+    }
+
     /// Whether it says that a server has no leader or no majority.
     pub(crate) const fn lacks_consensus(&self) -> bool {
         matches!(

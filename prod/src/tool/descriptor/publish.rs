@@ -84,12 +84,13 @@ pub(crate) struct Publication<'a> {
 }
 
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
+    let secret_file: Option<PathBuf> = matches.get_one("secret-file").cloned();
     let publication = Publication {
         statement: required_path(matches, "statement"),
         descriptor: required_path(matches, "descriptor"),
         bootstrap: matches.get_one("bootstrap"),
-        secret_file: matches.get_one("secret-file").cloned(),
-        proxy: proxy::choose(matches, None)?,
+        proxy: proxy::choose(matches, secret_file.as_deref().and_then(Path::parent))?,
+        secret_file,
         refreshes: matches.get_flag("refresh"),
         is_forced: matches.get_flag("force"),
         within: *matches.get_one("within").expect("it has a default"),
@@ -143,7 +144,7 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
     };
     let link = node.link.clone();
     let (handle, task) = node.spawn(Arc::new(observe), Box::new(output));
-    let mut guard = Guard::new(&descriptor, &statement, link, records, publication.is_forced);
+    let mut guard = Guard::new(&descriptor, &statement, link.clone(), records, publication.is_forced);
     let mut history = HistoryUpdate::new(&handle, publication, &statement, seen_records);
     let (limit, mut only_servers) = (publication.within.saturating_add(guard.delay()), false);
     let publish = async {
@@ -187,6 +188,7 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
         }
         Err(_) => match contacts.iter().rev().find_map(|contact| contact.err()) {
             Some(reason) => bail!("the connection was refused ({}): {reason}", reason.name()),
+            None if let Some(failure) = link.proxy_failure() => bail!("{failure}"),
             None => bail!(
                 "timed out: no node answered; if the descriptor's addresses are outdated, pass --bootstrap"
             ),

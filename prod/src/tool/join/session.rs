@@ -121,7 +121,7 @@ fn show_status(board: &SharedBoard, status: &Status) {
     board.round_floor = status.round_floor();
     board.route = status.route().map(str::to_owned);
     board.other_period = note("other-period").map(ToString::to_string);
-    board.proxy_failure = note("proxy-failed").map(ToString::to_string);
+    board.proxy_failure = note(zipnet_link::status::PROXY_FAILED).map(ToString::to_string);
     board.slow_link = note("slow-link").map(ToString::to_string);
 }
 

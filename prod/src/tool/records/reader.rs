@@ -145,7 +145,8 @@ pub(super) fn checked_config(
 
     let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
     let config = config(&variables, matches).map_err(explain)?.client_folders(access.client_folders);
-    let proxy = proxy::choose(matches, access.member_folder.as_deref())?;
+    let key_folder = variables.get(SECRET_FILE).and_then(|file| Path::new(file).parent());
+    let proxy = proxy::choose(matches, key_folder.or(access.member_folder.as_deref()))?;
     config.proxy(&proxy.danger_text()).map_err(explain)
 }
 

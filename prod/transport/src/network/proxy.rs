@@ -1,6 +1,7 @@
 //! Opens a stream to a node through a proxy, which also resolves the node's name.
 
 use core::time::Duration;
+use std::pin::pin;
 use std::sync::Mutex;
 
 use hyper::ext::ReasonPhrase;
@@ -13,7 +14,6 @@ use tokio_socks::tcp::Socks5Stream;
 use ureq::http::uri::Authority;
 use zipnet_link::config::{Proxy, ProxyProtocol};
 use zipnet_link::connection::transport::Address;
-use zipnet_link::status::Diagnostic;
 
 use super::lock;
 use crate::http::basic_authorization;
@@ -21,6 +21,8 @@ use crate::proxy::Isolation;
 
 /// How long a proxy may take to reach a node. An anonymizing network first has to build a path.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// After this long, the status says that the proxy is silent, because commands give up before [`TIMEOUT`].
+const SLOW: Duration = Duration::from_secs(7);
 /// How long the status shows a failure that has not recurred. A dial is repeated sooner.
 const FAILURE_SHOWN: Duration = Duration::from_secs(45);
 /// How much of an HTTP proxy's own text is shown.
@@ -45,7 +47,7 @@ struct ShownFailure {
 /// Why a proxy gave no stream.
 enum Failure {
     Unreachable(std::io::Error),
-    Timeout,
+    Timeout(Duration),
     /// It wants other credentials. This and the next two hold its answer.
     Unauthorized(String),
     Forbidden(String),
@@ -70,26 +72,36 @@ impl Connector {
                 ProxyProtocol::Http => self.http(&node).await,
             }
         };
-        let result = timeout(TIMEOUT, request).await.unwrap_or(Err(Failure::Timeout));
-
-        let mut shown = lock(&self.shown);
-        shown.take_if(|shown| shown.address == *address || shown.at.elapsed() >= FAILURE_SHOWN);
-        result.map_err(|failure| {
-            let is_about_node = matches!(failure, Failure::Timeout | Failure::NoNode(_));
-            let text = self.explain(failure, &node);
-            if shown.as_ref().is_none_or(|shown| shown.is_about_node && !is_about_node) {
-                let (address, text) = (address.clone(), text.clone());
-                *shown = Some(ShownFailure { address, text, is_about_node, at: Instant::now() });
+        let mut request = pin!(request);
+        let result = match timeout(SLOW, &mut request).await {
+            Ok(result) => result,
+            Err(_) => {
+                self.show(address, &node, Failure::Timeout(SLOW));
+                let rest = timeout(TIMEOUT.saturating_sub(SLOW), request);
+                rest.await.unwrap_or(Err(Failure::Timeout(TIMEOUT)))
             }
-            text
-        })
+        };
+        lock(&self.shown).take_if(|shown| shown.address == *address);
+        result.map_err(|failure| self.show(address, &node, failure))
     }
 
-    /// The status's note on a recent failure.
-    pub(super) fn note(&self) -> Option<Diagnostic> {
+    /// Returns the failure's text, and keeps it for the status unless that has a better one.
+    fn show(&self, address: &Address, node: &Authority, failure: Failure) -> String {
+        let is_about_node = matches!(failure, Failure::Timeout(_) | Failure::NoNode(_));
+        let text = self.explain(failure, node);
+        let mut shown = lock(&self.shown);
+        shown.take_if(|shown| shown.at.elapsed() >= FAILURE_SHOWN);
+        if shown.as_ref().is_none_or(|shown| shown.is_about_node && !is_about_node) {
+            let (address, text) = (address.clone(), text.clone());
+            *shown = Some(ShownFailure { address, text, is_about_node, at: Instant::now() });
+        }
+        text
+    }
+
+    /// The text of a recent failure.
+    pub(super) fn failure(&self) -> Option<String> {
         let shown = lock(&self.shown);
-        let recent = shown.as_ref().filter(|shown| shown.at.elapsed() < FAILURE_SHOWN)?;
-        Some(Diagnostic::new("proxy-failed", &[], recent.text.as_str()))
+        shown.as_ref().filter(|shown| shown.at.elapsed() < FAILURE_SHOWN).map(|shown| shown.text.clone())
     }
 
     async fn isolated_socks(&self, node: &Authority) -> Result<TcpStream, Failure> {
@@ -143,16 +155,19 @@ impl Connector {
             Failure::Unreachable(reason) => {
                 format!("the proxy {proxy} does not answer ({reason}): check its address, and that it runs")
             }
-            Failure::Timeout => format!(
+            Failure::Timeout(waited) => format!(
                 "the proxy {proxy} has not reached {node} within {} s: check the proxy's own connection, and whether \
                  its URL needs socks5:// or http://",
-                TIMEOUT.as_secs()
+                waited.as_secs()
             ),
             Failure::Unauthorized(answer) if proxy.credentials.is_some() => {
-                format!("the proxy {proxy} answers \"{answer}\": check its user and password in ZIPNET_PROXY")
+                format!(
+                    "the proxy {proxy} answers \"{answer}\": correct its user and password in ZIPNET_PROXY, and restart"
+                )
             }
             Failure::Unauthorized(answer) => format!(
-                "the proxy {proxy} answers \"{answer}\": put its URL with USER:PASSWORD@ into the variable ZIPNET_PROXY"
+                "the proxy {proxy} answers \"{answer}\": put its URL with USER:PASSWORD@ into the variable ZIPNET_PROXY, \
+                 and restart"
             ),
             Failure::Forbidden(answer) => {
                 let other_step = match node.port_u16() {

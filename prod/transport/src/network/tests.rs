@@ -1,9 +1,10 @@
 //! Tests how a link chooses among addresses and routes, and which TCP connections it keeps.
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::time::Instant;
 use zipnet_core::crypto::key::NodeSecret;
+use zipnet_link::config::ProxyChoice;
 use zipnet_link::connection::route::{Route, TcpLimits};
 
 use zipnet_link::connection::transport::Connection as _;
@@ -192,13 +193,14 @@ async fn idle_streams_evict_each_other_but_never_a_registered_peer() {
     let registered = node.accept().await.unwrap();
     registered.reserve();
 
+    let mut first = idle_stream(2, &address).await;
     let mut oldest = idle_stream(2, &address).await;
-    assert!(is_closed(&mut idle_stream(2, &address).await).await, "the origin has no room");
+    assert!(is_closed(&mut first).await, "the origin has room for one");
     let mut second = idle_stream(3, &address).await;
-    tokio::time::sleep(Duration::from_millis(1_100)).await;
     let mut third = idle_stream(4, &address).await;
     assert!(is_closed(&mut oldest).await);
     assert!(!is_closed(&mut second).await && !is_closed(&mut third).await);
+    assert_eq!(node.turned_away(), TurnedAway { refused: 0, evicted: 2 });
 
     third.write_all(b"GET / HTTP/1.1\r\n\r\n").await.unwrap();
     assert!(is_closed(&mut third).await);
@@ -206,30 +208,52 @@ async fn idle_streams_evict_each_other_but_never_a_registered_peer() {
     assert!(registered.receive().await.is_ok());
 }
 
-#[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_wildcard_port_leaves_loopback_to_the_metrics() {
-    let metrics = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let port = metrics.local_addr().unwrap().port();
-    let wildcard = SocketAddr::from((Ipv4Addr::UNSPECIFIED, port));
-    assert!(listener::bind_tcp(wildcard, None).is_err(), "another program's port is never shared");
-
-    let public = listener::bind_tcp(wildcard, Some(&metrics)).unwrap().unwrap();
-    for (host, listener) in [("127.0.0.1", &metrics), ("127.0.0.2", &public)] {
-        let stream = TcpStream::connect((host, port)).await.unwrap();
-        assert_eq!(listener.accept().await.unwrap().1, stream.local_addr().unwrap());
+async fn idle_streams_do_not_lock_out_their_address() {
+    let (client, node) = (falling_back(1), link(2));
+    let address = only_tcp(&node, TcpLimits::new(8_192)).await;
+    let mut idle = Vec::new();
+    for _ in 0..300 {
+        idle.push(idle_stream(1, &address).await);
     }
-    assert!(listener::bind_tcp(metrics.local_addr().unwrap(), Some(&metrics)).unwrap().is_none());
 
-    if UdpSocket::bind("[::1]:0").is_ok() {
-        let metrics = TcpListener::bind("0.0.0.0:0").await.unwrap();
-        let port = metrics.local_addr().unwrap().port();
-        let _ipv6 =
-            listener::bind_tcp((Ipv6Addr::UNSPECIFIED, port).into(), Some(&metrics)).unwrap().unwrap();
-        TcpStream::connect(("::1", port)).await.unwrap();
-    } else {
-        left_out::leave_out("this machine has no IPv6 on loopback");
+    client.dial_over_tcp(&address, &[peer(2)]).await.unwrap();
+    client.dial(&node.address()).await.unwrap();
+    assert_eq!(node.turned_away().refused, 0);
+}
+
+#[tokio::test]
+async fn a_tcp_port_that_was_taken_is_tried_again() {
+    // This process has a loopback address of its own, because process ids have at most 22 bits.
+    let [_, high, middle, low] = std::process::id().to_be_bytes();
+    let other = TcpListener::bind((Ipv4Addr::new(127, 64 | high, middle, low), 0)).await.unwrap();
+    let node = link_at(2, &other.local_addr().unwrap().to_string());
+    assert!(node.listen_on_tcp().unwrap().unwrap().contains("keeps trying"));
+    assert_eq!(node.notes()[0].name, "no-tcp");
+
+    drop(other);
+    let is_bound = async {
+        while !node.notes().is_empty() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(Duration::from_secs(60), is_bound).await.unwrap();
+    falling_back(1).dial_over_tcp(&node.address(), &[peer(2)]).await.unwrap();
+}
+
+fn through(url: &str) -> QuicLink {
+    let ProxyChoice::Through(proxy) = url.parse().unwrap() else { panic!("{url} is no proxy") };
+    QuicLink::through_proxy(&identity(1), proxy, Limits { vector_bytes: 1024 })
+}
+
+/// Accepts a connection, and reads its request.
+async fn http_request(port: &TcpListener) -> (TcpStream, String) {
+    let (mut stream, _) = port.accept().await.unwrap();
+    let mut request = Vec::new();
+    while !request.ends_with(b"\r\n\r\n") {
+        request.push(stream.read_u8().await.unwrap());
     }
+    (stream, String::from_utf8(request).unwrap())
 }
 
 #[tokio::test]
@@ -237,18 +261,12 @@ async fn an_http_proxy_gets_the_name_and_its_failure_shows_no_password() {
     let node = link(2);
     let target = only_tcp(&node, TcpLimits::new(1_024)).await;
     let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let proxy = format!("http://me:secret@{}", port.local_addr().unwrap()).parse().unwrap();
-    let client = QuicLink::through_proxy(&identity(1), proxy, Limits { vector_bytes: 1024 });
+    let client = through(&format!("http://me:secret@{}", port.local_addr().unwrap()));
     assert!(client.local_address().is_err() && !client.can_fall_back());
 
     drop(tokio::spawn(async move {
-        let (mut stream, _) = port.accept().await.unwrap();
+        let (mut stream, request) = http_request(&port).await;
         drop(port);
-        let mut request = Vec::new();
-        while !request.ends_with(b"\r\n\r\n") {
-            request.push(stream.read_u8().await.unwrap());
-        }
-        let request = String::from_utf8(request).unwrap();
         assert!(
             request.starts_with("CONNECT node.invalid:7 ") && request.contains("Basic bWU6c2VjcmV0"),
             "{request}"
@@ -266,4 +284,88 @@ async fn an_http_proxy_gets_the_name_and_its_failure_shows_no_password() {
     assert!(client.dial(&node.address()).await.is_err());
     let why = client.why_unreachable(&node.address()).unwrap();
     assert!(why.contains("Connection refused") && !why.contains("secret"), "{why}");
+}
+
+#[tokio::test]
+async fn an_http_proxys_answer_is_shown_with_a_next_step() {
+    for (answer, shown, step) in [
+        ("HTTP/1.1 403 Forbidden", "\"403 Forbidden\"", "port 443"),
+        ("HTTP/1.0 403 Blocked by policy", "\"403 Blocked by policy\"", "its administrator"),
+        ("HTTP/1.1 407 Who is it", "\"407 Who is it\"", "USER:PASSWORD"),
+        ("HTTP/1.1 503 Service Unavailable", "\"503 Service Unavailable\"", "whether that node runs"),
+        ("SSH-2.0-OpenSSH", "no valid answer", "socks5://"),
+    ] {
+        let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = through(&format!("http://{}", port.local_addr().unwrap()));
+        let refuse = async {
+            let (mut stream, _) = http_request(&port).await;
+            stream.write_all(format!("{answer}\r\n\r\n").as_bytes()).await.unwrap();
+        };
+        let node = Address("node.invalid:4100".to_owned());
+        assert!(tokio::join!(client.dial(&node), refuse).0.is_err());
+
+        let [note] = &client.notes()[..] else { panic!("{answer} gives no note") };
+        assert!(note.text.contains(shown) && note.text.contains(step), "{note}");
+    }
+}
+
+/// Serves one SOCKS5 request with the method that it prefers, and refuses it. Returns the password, if it got one.
+async fn socks_request(port: &TcpListener, preferred: u8, accepts_password: bool) -> Option<Vec<u8>> {
+    async fn field(stream: &mut TcpStream) -> Vec<u8> {
+        let mut bytes = vec![0; stream.read_u8().await.unwrap().into()];
+        stream.read_exact(&mut bytes).await.unwrap();
+        bytes
+    }
+
+    let (mut stream, _) = port.accept().await.unwrap();
+    stream.read_u8().await.unwrap();
+    let offered = field(&mut stream).await;
+    assert!(offered.contains(&0), "a proxy without passwords would refuse it");
+    let method = if offered.contains(&preferred) { preferred } else { 0 };
+    stream.write_all(&[5, method]).await.unwrap();
+
+    let mut password = None;
+    if method == 2 {
+        stream.read_u8().await.unwrap();
+        field(&mut stream).await;
+        password = Some(field(&mut stream).await);
+        stream.write_all(&[1, u8::from(!accepts_password)]).await.unwrap();
+    }
+    if password.is_none() || accepts_password {
+        stream.read_exact(&mut [0; 10]).await.unwrap();
+        stream.write_all(&[5, 2, 0, 1, 0, 0, 0, 0, 0, 0]).await.unwrap();
+    }
+    password
+}
+
+#[tokio::test]
+async fn each_link_has_its_own_label_for_tor() {
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("socks5://{}", port.local_addr().unwrap());
+    let node = Address("192.0.2.1:443".to_owned());
+    let label =
+        async |link: &QuicLink| tokio::join!(link.dial(&node), socks_request(&port, 2, true)).1.unwrap();
+
+    let (one, other) = (through(&url), through(&url));
+    assert_eq!(label(&one).await, label(&one).await);
+    assert_ne!(label(&one).await, label(&other).await);
+}
+
+#[tokio::test]
+async fn a_socks_proxy_needs_no_password() {
+    let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = port.local_addr().unwrap();
+    let node = Address("192.0.2.1:443".to_owned());
+
+    for (user, checks_label) in [("", false), ("me:secret@", false), ("", true)] {
+        let client = through(&format!("socks5://{user}{address}"));
+        let proxy = async {
+            if checks_label {
+                socks_request(&port, 2, false).await.unwrap();
+            }
+            assert_eq!(socks_request(&port, 0, false).await, None);
+        };
+        drop(tokio::join!(client.dial(&node), proxy));
+        assert!(client.notes()[0].text.contains("not allowed by ruleset"), "{:?}", client.notes());
+    }
 }

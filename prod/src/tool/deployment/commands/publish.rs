@@ -70,7 +70,7 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
             descriptor: &descriptor,
             bootstrap: None,
             secret_file: secret_file.clone(),
-            proxy: proxy::choose(matches, None)?,
+            proxy: proxy::choose(matches, secret_file.as_deref().and_then(Path::parent))?,
             refreshes: true,
             is_forced: matches.get_flag("force"),
             within: *matches.get_one("within").expect("it has a default"),
