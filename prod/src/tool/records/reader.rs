@@ -197,12 +197,15 @@ impl PrivateAccess {
 }
 
 /// The values of the variables that a reader uses, from their flags or the environment.
-fn variables(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+pub(super) fn variables(
+    matches: &ArgMatches,
+    environment: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
     let value = |name: &str| matches.get_one::<String>(name).or_else(|| environment.get(name)).cloned();
     READ.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
 }
 
-fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
+pub(super) fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
     let mut config = Config::from_variables(variables)?;
     if let Some(address) = matches.get_one::<SocketAddr>("listen") {
         config = config.listen(*address);
