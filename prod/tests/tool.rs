@@ -557,7 +557,7 @@ fn a_local_network_runs_and_leaves_nothing() {
     ran.assert_stderr("stopping every node gracefully");
     let descriptor = ran.stderr.lines().find_map(|line| line.strip_prefix("descriptor: ")).unwrap();
     assert!(descriptor.ends_with("/descriptor.json"), "{descriptor}");
-    ran.assert_stderr(&format!("zipnet tail --descriptor '{descriptor}'"));
+    ran.assert_stderr(&format!("zipnet tail --proxy none --descriptor '{descriptor}'"));
     scratch.assert_nothing_is_left();
 }
 

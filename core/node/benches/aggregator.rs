@@ -34,6 +34,7 @@ use zipnet_core::wire::message::{
     Bundle, Envelope, Header, HeaderSignature, LiveHeader, Message, Previous, RosterServer,
 };
 use zipnet_core::wire::registry::ClientRegistry;
+use zipnet_link::config::ProxySettings;
 use zipnet_node::admit::{Own, Present};
 use zipnet_node::attestation::Attestation;
 use zipnet_node::config::{AggregatorPart, Build, Config, Derivations, Format, Part, Wanted};
@@ -116,7 +117,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         listen: Address("memory:0".to_owned()),
         advertise: None,
         uses_tcp: false,
-        proxy: None,
+        proxy: ProxySettings::default(),
         state_dir: None,
         audit_log: None,
         announce_interval: Duration::from_secs(60),

@@ -201,7 +201,7 @@ fn a_wrong_layout_is_refused_by_name_and_costs_no_state() {
 
 #[test]
 fn metrics_at_the_port_of_the_links_are_not_served() {
-    let instance = Instance::start(1, |node| {
+    let instance = Instance::start(2, |node| {
         let address = reserved_address().to_string();
         node.set("ZIPNET_LISTEN", &address);
         node.set("ZIPNET_METRICS", address);

@@ -257,9 +257,9 @@ fn a_stored_own_key_outlasts_the_signed_request() {
     }
     folders.zipnet("deployment check bob").assert_stdout("own-key");
     fs::copy(fixture("own-key"), folders.path("bob/own-key")).unwrap();
-    assert!(
-        !folders.zipnet("deployment check bob").assert_stdout("No file changes").stdout.contains("own-key")
-    );
+    let only_change =
+        "'bob':\n  server-id-fa312b0e6d: ZIPNET_METRICS 127.88.0.1:4105 -> 127.88.0.1:14105\n\n";
+    assert!(!folders.zipnet("deployment check bob").assert_stdout(only_change).stdout.contains("own-key"));
 }
 
 #[test]

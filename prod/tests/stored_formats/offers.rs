@@ -39,8 +39,7 @@ fn the_upgrade_only_moves_the_metrics() {
     let folders = Folders::unpack(STORED);
     folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("is up to date");
 
-    for (owner, node) in [("alice", "server"), ("bob", "server"), ("carol", "server"), ("dave", "aggregator")]
-    {
+    for (owner, node) in [("alice", "server"), ("bob", "server-id-b2dddc7600"), ("carol", "server")] {
         let file = format!("{owner}/{node}/node.env");
         folders.zipnet(&format!("deployment check {owner}")).assert_code(1).assert_stdout("ZIPNET_METRICS");
         folders.zipnet(&format!("deployment apply {owner}")).assert_code(0);

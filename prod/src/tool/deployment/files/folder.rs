@@ -19,7 +19,7 @@ use zipnet_node::descriptor::Descriptor;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::{Report, progress};
 use super::statements;
-use super::upgrade::read_upgraded;
+use super::upgrade::{is_outdated, upgrade};
 use super::writes::Files;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::adopt;
@@ -77,7 +77,11 @@ impl Deployment {
 
     /// Reads a folder. The next description has the edits since the last command.
     pub(crate) fn open(mut files: Files) -> Result<Self, CliError> {
-        let folders = read_upgraded(&mut files)?;
+        let is_outdated = is_outdated(&files)?;
+        let mut folders = read_folders(&files)?;
+        if is_outdated {
+            upgrade(&mut files, &mut folders)?;
+        }
         let parse = |name: &str, text: &Option<String>| {
             let parsed = text.as_deref().map(Description::parse).transpose();
             parsed.map_err(|reason| files.unreadable(Path::new(name), reason))

@@ -8,7 +8,6 @@ use std::path::Path;
 use zipnet_facts::formats::DEPLOYMENT_FOLDER;
 use zipnet_facts::variable::{LISTEN, METRICS};
 
-use super::folder::read_folders;
 use super::node_folder::MEMBER_NAMES;
 use super::writes::{Files, Mode};
 use crate::error::CliError;
@@ -17,21 +16,22 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{port, with_metrics_port};
 use crate::tool::folder_version;
 
-/// Reads the nodes' folders, whose next settings are those of the current version. Fails for a folder of a later release.
-pub(crate) fn read_upgraded(files: &mut Files) -> Result<Vec<NodeFolder>, CliError> {
-    if !folder_version::is_outdated(DEPLOYMENT_FOLDER, files.root())? {
-        return read_folders(files);
-    }
+/// Whether a folder needs [`upgrade`]. Fails for one of a later release.
+pub(crate) fn is_outdated(files: &Files) -> Result<bool, CliError> {
+    folder_version::is_outdated(DEPLOYMENT_FOLDER, files.root())
+}
+
+/// Changes the names of the members, and the next settings of the nodes.
+pub(crate) fn upgrade(files: &mut Files, folders: &mut [NodeFolder]) -> Result<(), CliError> {
     if let Some(names) = files.text(Path::new(MEMBER_NAMES))?.filter(|it| it.contains(".request")) {
         let lines = names.lines().map(|line| format!("{}\n", line.trim_end().trim_end_matches(".request")));
         files.write(MEMBER_NAMES, String::from_iter(lines), Mode::Secret);
     }
 
-    let mut folders = read_folders(files)?;
     for folder in folders.iter_mut().filter(|folder| !folder.is_removed) {
         move_metrics(&mut folder.next.settings);
     }
-    Ok(folders)
+    Ok(())
 }
 
 fn move_metrics(settings: &mut EnvFile) {
