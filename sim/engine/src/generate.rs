@@ -1033,6 +1033,6 @@ mod tests {
             }
         }
         assert_eq!(servers, (2..=9).collect());
-        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 14));
+        assert_eq!((clients.first(), clients.last(), verbs.len()), (Some(&1), Some(&200), 15));
     }
 }
