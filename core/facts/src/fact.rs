@@ -637,7 +637,7 @@ facts! {
         /// How many clients no server refuses, including those.
         eligible: u32,
     },
-    /// The fold deadline has passed, and the aggregator has too few envelopes.
+    /// The aggregator has too few envelopes at the fold deadline, or too many clients have declined.
     ///
     /// The aggregator logs this again if a count changes. Servers log the counts that it sends them, which they cannot
     /// verify.

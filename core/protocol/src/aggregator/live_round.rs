@@ -217,7 +217,7 @@ impl LiveRound {
         let place = self.place_of(client);
         // A repeat does not depend on clients outside its series.
         if let Some(place) = place.filter(|place| self.header.repeat.is_none() || !self.refused.get(*place)) {
-            self.participants.decline(place, reason);
+            self.participants.decline(place, reason, !self.refused.get(place));
         }
     }
 
@@ -277,15 +277,23 @@ impl LiveRound {
         self.participants.count() >= index(floor.max(1))
     }
 
-    /// Ends the fold once all eligible clients are in, or its time is up and enough are in.
+    /// Ends the fold if enough clients are in, once all others have declined or its time is up. If declines put the floor
+    /// out of reach, the servers are told at once.
     pub(crate) fn finish(&mut self, now: Time, checks: &impl Checks, out: &mut Outbox) {
-        let count = self.participants.count();
-        if !self.is_folding() || !self.has_enough(checks) {
+        if !self.is_folding() {
+            return;
+        }
+        let (count, lost) = (self.participants.count(), self.participants.lost());
+        let expected = self.eligible.saturating_sub(lost);
+        if !self.has_enough(checks) {
+            if lost > 0 && expected < index(self.floor) && self.told.is_none() {
+                self.tell_at = self.tell_at.min(now);
+            }
             return;
         }
         self.tell_at = Time::NEVER;
         self.timer.update(now, count, self.eligible);
-        if (count == self.eligible || self.timer.ends_at() <= now)
+        if (count == expected || self.timer.ends_at() <= now)
             && let Stage::Folding(fold) = &mut self.stage
         {
             let participants = self.participants.bitmap().clone();

@@ -1,6 +1,6 @@
 //! Which clients have sent an envelope for one round, and which have declined it.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::checks::Checks;
@@ -22,6 +22,8 @@ pub(crate) struct Participants {
     summed: usize,
     /// The reasons that clients gave for not taking part.
     declined: BTreeMap<u32, Refused>,
+    /// The eligible clients that have declined for good.
+    lost: BTreeSet<u32>,
 }
 
 /// The cached verification of a client's first resend.
@@ -35,7 +37,13 @@ enum Resend {
 
 impl Participants {
     pub(super) fn new(clients: u32) -> Self {
-        Self { bitmap: Bitmap::new(clients), folded: BTreeMap::new(), summed: 0, declined: BTreeMap::new() }
+        Self {
+            bitmap: Bitmap::new(clients),
+            folded: BTreeMap::new(),
+            summed: 0,
+            declined: BTreeMap::new(),
+            lost: BTreeSet::new(),
+        }
     }
 
     pub(super) fn bitmap(&self) -> &Bitmap {
@@ -49,6 +57,7 @@ impl Participants {
 
     pub(super) fn insert(&mut self, place: u32, signature: Signature) {
         self.bitmap.set(place);
+        self.lost.remove(&place);
         self.folded.insert(place, (signature, Resend::Unseen));
     }
 
@@ -56,6 +65,7 @@ impl Participants {
     pub(super) fn insert_summed(&mut self, participants: &Bitmap) -> u32 {
         let before = self.bitmap.count_ones();
         self.bitmap.union_with(participants);
+        self.lost.retain(|place| !participants.get(*place));
         let added = self.bitmap.count_ones().saturating_sub(before);
         self.summed = self.summed.saturating_add(index(added));
         added
@@ -83,10 +93,24 @@ impl Participants {
         }
     }
 
-    pub(super) fn decline(&mut self, place: u32, reason: Refused) {
-        if !self.bitmap.get(place) {
-            self.declined.insert(place, reason);
+    pub(super) fn decline(&mut self, place: u32, reason: Refused, is_eligible: bool) {
+        if self.bitmap.get(place) {
+            return;
         }
+        self.declined.insert(place, reason);
+        // After these, a client still seals if it gets a statement, an attestation or its place in time.
+        let may_seal =
+            matches!(reason, Refused::RosterTooSmall | Refused::UnfitServer | Refused::NotInRegistry);
+        if is_eligible && !may_seal {
+            self.lost.insert(place);
+        } else {
+            self.lost.remove(&place);
+        }
+    }
+
+    /// How many eligible clients will send no envelope, by their own word. An absent one may still do so.
+    pub(super) fn lost(&self) -> usize {
+        self.lost.len()
     }
 
     /// Whether a client has sent an envelope or declined.

@@ -520,6 +520,25 @@ fn servers_are_told_why_too_few_take_part() {
 }
 
 #[test]
+fn only_a_final_decline_ends_the_wait_for_a_client() {
+    for (floor, reason, is_folded, is_told) in [
+        (2, Refused::PinMissing, true, false),
+        (3, Refused::PinMissing, false, true),
+        (2, Refused::RosterTooSmall, false, false),
+        (3, Refused::UnfitServer, false, false),
+    ] {
+        let mut play = registered(Strict);
+        let live = live(&mut play, &Plan { min_participants: floor, ..Plan::round(1) });
+        submit(&mut play, &[0, 1], &live);
+
+        let declined = Message::Declined { round: live.header.round, header: live.header.digest(), reason };
+        let effects = play.hear(play.cast.client(2), &declined);
+        assert_eq!(!aggregates(&effects).is_empty(), is_folded, "{floor} {reason:?}");
+        assert_eq!(!turnouts(&effects).is_empty(), is_told, "{floor} {reason:?}");
+    }
+}
+
+#[test]
 fn clients_are_not_too_few_before_they_were_waited_for() {
     let mut play = registered(Strict);
     live(&mut play, &Plan { min_participants: 3, ..Plan::round(1) });

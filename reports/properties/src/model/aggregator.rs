@@ -9,6 +9,7 @@ mod replica;
 mod series;
 mod servers;
 
+use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use litemap::LiteMap;
@@ -90,6 +91,8 @@ struct Fold {
     heard: BTreeSet<u32>,
     envelopes: Envelopes,
     declined: BTreeMap<u32, Refused>,
+    /// The declines that a relay has reported for a client before the model has learned its path.
+    unassigned_declines: BTreeMap<u32, Refused>,
     /// When its turnout is sent next, and the last one that was.
     turnout_at: Time,
     turnout: Option<Turnout>,
@@ -106,6 +109,23 @@ struct Fold {
     /// When it reached its floor.
     floor_at: Option<Time>,
     stage: Stage,
+}
+
+impl Fold {
+    /// How many envelopes it can still get in all. A client keeps only a header that a statement, an attestation or its
+    /// own place can still make acceptable, so every other decline is final.
+    fn expected(&self) -> RangeInclusive<usize> {
+        let is_lost = |(place, reason): &(&u32, &Refused)| {
+            let is_kept =
+                [Refused::RosterTooSmall, Refused::UnfitServer, Refused::NotInRegistry].contains(reason);
+            !is_kept && !self.heard.contains(place) && !self.refused.contains(place)
+        };
+        let known = self.declined.iter().filter(is_lost).count();
+        let all = self.declined.iter().chain(&self.unassigned_declines).filter(is_lost);
+        let claimed = BTreeSet::from_iter(all.map(|(place, _)| *place)).len();
+        let eligible = (self.header.clients.count as usize).saturating_sub(self.refused.len());
+        eligible.saturating_sub(claimed)..=eligible.saturating_sub(known)
+    }
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -411,6 +431,7 @@ impl Aggregator {
             heard: BTreeSet::new(),
             envelopes: Envelopes::default(),
             declined: BTreeMap::new(),
+            unassigned_declines: BTreeMap::new(),
             turnout_at: turn.now.after(deadline),
             turnout: None,
             forwarded_at: None,
@@ -452,7 +473,7 @@ impl Aggregator {
                     fold.shows(self.clients.keys(), turn)?;
                 }
                 fold.is_late = fold.since.after(fold.deadline) <= turn.now;
-                let eligible = (fold.header.clients.count as usize).saturating_sub(fold.refused.len());
+                let expected = fold.expected();
                 let folded = turn.jobs().find_map(|job| {
                     if let Job::SignAggregate { participants, .. } = job { Some(participants) } else { None }
                 });
@@ -466,7 +487,8 @@ impl Aggregator {
                 let has_ended = folded.is_some();
                 match fold.heard.len() {
                     heard if heard < fold.floor => turn.at(Time::NEVER, has_ended, "end the fold"),
-                    heard if heard == eligible => turn.at(turn.now, has_ended, "end the fold"),
+                    heard if heard == *expected.end() => turn.at(turn.now, has_ended, "end the fold"),
+                    heard if has_ended && expected.contains(&heard) => Ok(()),
                     _ => {
                         let floor_at = *fold.floor_at.get_or_insert(turn.now);
                         extension::check_end(turn, fold.since, floor_at, fold.deadline, has_ended)
@@ -507,14 +529,17 @@ impl Aggregator {
         }
     }
 
-    /// A fold that is late and below its floor tells the trusted servers what it lacks, every two resend intervals.
+    /// A fold below its floor that is late, or cannot reach it any more, tells the trusted servers what it lacks, every two resend intervals.
     fn judge_turnout(&mut self, turn: &Turn<'_>) -> Verdict {
         let sent = turn.told(|told| matches!(told, Message::Turnout(_)));
         let is_short = |fold: &&mut Fold| fold.stage == Stage::Folding && fold.heard.len() < fold.floor;
         let Some(fold) = self.log.fold.as_mut().filter(is_short) else {
             return need(sent.is_empty(), "sends a turnout although no envelopes are lacking");
         };
-        let is_due = fold.turnout_at <= turn.now;
+        let expected = if sent.is_empty() { *fold.expected().end() } else { *fold.expected().start() };
+        let has_declines = expected < (fold.header.clients.count as usize).saturating_sub(fold.refused.len());
+        let is_hopeless = has_declines && expected < fold.floor && fold.turnout.is_none();
+        let is_due = is_hopeless || fold.turnout_at <= turn.now;
         if is_due {
             fold.turnout_at = turn.now.after(self.config.resend * 2);
         }

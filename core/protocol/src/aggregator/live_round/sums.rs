@@ -86,7 +86,7 @@ impl LiveRound {
     /// On the aggregator: records why the client at this place has declined.
     pub(crate) fn decline_at(&mut self, place: u32, reason: Refused) {
         if self.admits(place) {
-            self.participants.decline(place, reason);
+            self.participants.decline(place, reason, true);
         }
     }
 }

@@ -219,6 +219,8 @@ impl Fold {
         claimed.iter().try_for_each(|place| self.takes(*place, relay))?;
         self.heard.extend(claimed);
         let declined = sum.declined.iter().copied();
+        self.unassigned_declines
+            .extend(declined.clone().filter(|(place, _)| !self.paths.contains_key(place)));
         self.declined.extend(declined.filter(|(place, _)| self.paths.get(place) == Some(&relay)));
         Ok(())
     }
