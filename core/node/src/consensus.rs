@@ -149,6 +149,7 @@ struct Inner<W: World, M: Machine, T> {
     log: LogStore<W>,
     snapshots: Database<W>,
     proposals: Mutex<mpsc::Sender<Vec<Command>>>,
+    ended_terms: mpsc::UnboundedSender<types::Vote>,
     failure: Arc<Mutex<Option<String>>>,
     stopping: Arc<AtomicBool>,
     fresh: bool,
@@ -203,12 +204,24 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         drop(W::Runtime::spawn(watch));
         let random = Random::new(world.entropy());
         let heartbeat = Duration::from_millis(tuning.heartbeat_ms);
-        drop(W::Runtime::spawn(timing::run(raft.clone(), rpc.clone(), heartbeat, random)));
+        let (ended_terms, ended) = mpsc::unbounded();
+        drop(W::Runtime::spawn(timing::run(raft.clone(), rpc.clone(), heartbeat, random, ended)));
         drop(W::Runtime::spawn(compaction::run(raft.clone(), *tuning)));
         let (proposals, waiting) = mpsc::channel(count(tuning.proposals_max));
         drop(W::Runtime::spawn(forward(raft.clone(), waiting)));
         let proposals = Mutex::new(proposals);
-        Ok(Self(Arc::new(Inner { raft, handler, rpc, log, snapshots, proposals, failure, stopping, fresh })))
+        Ok(Self(Arc::new(Inner {
+            raft,
+            handler,
+            rpc,
+            log,
+            snapshots,
+            proposals,
+            ended_terms,
+            failure,
+            stopping,
+            fresh,
+        })))
     }
 
     /// Whether the disk held neither a log nor a vote when it was opened.
@@ -255,6 +268,21 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
     /// Reports that the link to a peer has closed, which fails all pending requests to it.
     pub fn parted(&self, peer: RaftId) {
         self.0.rpc.disconnected(peer);
+    }
+
+    /// Reports that a peer's process has ended. If that was this node's leader, an election starts at once.
+    ///
+    /// This waives the leader's lease for the rest of its term, so the evidence must come from that peer itself.
+    pub fn process_ended(&self, peer: RaftId) {
+        let vote = self.0.raft.metrics().borrow_watched().vote;
+        if vote.committed && vote.leader_id.voted_for.0 == peer {
+            self.0.ended_terms.unbounded_send(vote).ok();
+        }
+    }
+
+    /// The round-trip time of the path to the most distant server; zero if that is unknown.
+    pub(crate) fn longest_round_trip(&self) -> Duration {
+        self.0.rpc.longest_path()
     }
 
     /// Sets the senders whose requests are accepted in addition to the voters of the effective and the committed

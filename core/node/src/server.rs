@@ -187,6 +187,8 @@ struct ServerDriver<W: Observer, C: Checks> {
     leader: Option<PeerId>,
     led_since: Time,
     leader_contact: LeaderContact,
+    /// The leader whose link broke last, and its process, until it links again.
+    unlinked_leader: Option<(RaftId, [u8; 16])>,
     batch: Batch,
     /// Whether a membership change is in progress.
     changing: bool,
@@ -236,8 +238,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 let state = self.raft.state();
                 state.applied < state.last_log
             };
-            let ready =
-                self.batch.add(node.host.now(), wire::encode_command(&command).to_vec(), share, has_backlog);
+            let (now, command) = (node.host.now(), wire::encode_command(&command).to_vec());
+            let ready = self.batch.add(now, self.raft.longest_round_trip(), command, share, has_backlog);
             return self.append(ready);
         }
         let leader = lock(&self.member).server.leader();

@@ -1,12 +1,14 @@
-//! Raft RPCs over a transport of unreliable messages. This file holds the state that its three parts share:
+//! Raft RPCs over a transport of unreliable messages. This file holds the state that its parts share:
 //!
 //! - `outgoing`: sends requests, waits for their replies, and measures round trips
 //! - `incoming`: receives frames, validates requests with `validation`, and passes them to openraft
 //! - `adapter`: implements openraft's network traits on top of `outgoing`
+//! - `pipeline`: keeps several `Append` requests in flight
 
 mod adapter;
 mod incoming;
 mod outgoing;
+mod pipeline;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -86,6 +88,8 @@ struct State {
     snapshot_refusals: BTreeSet<String>,
     /// The number of requests in progress, by sender.
     serving: BTreeMap<RaftId, usize>,
+    /// Where each peer's latest entries end, and what closes once their last request has been executed.
+    latest_appends: BTreeMap<RaftId, (LogId, oneshot::Receiver<()>)>,
     /// The senders that are accepted in addition to the voters in the log.
     accepted_senders: AcceptedSenders,
     round_trips: BTreeMap<RaftId, RoundTrip>,
@@ -130,6 +134,7 @@ impl<T: Transport> Rpc<T> {
             replications: 0,
             snapshot_refusals: BTreeSet::new(),
             serving: BTreeMap::new(),
+            latest_appends: BTreeMap::new(),
             accepted_senders: AcceptedSenders::default(),
             round_trips: BTreeMap::new(),
             acknowledged: None,
@@ -164,6 +169,7 @@ impl<T: Transport> Rpc<T> {
         }
         // The peer may reconnect over another path.
         state.round_trips.remove(&peer);
+        state.latest_appends.remove(&peer);
     }
 
     /// `vote` is the stored vote, and `newest` the end of the log if this process has appended it.

@@ -48,6 +48,11 @@ impl Pace {
             .count()
     }
 
+    /// How many more bytes of entries may follow those in flight.
+    pub(super) const fn room(self, in_flight: usize) -> usize {
+        self.bytes.saturating_sub(in_flight)
+    }
+
     /// The timeout of a request with entries, given the timeout `usual` of one without.
     pub(super) fn timeout(self, usual: Duration) -> Duration {
         usual * (1 << self.doublings)

@@ -8,18 +8,26 @@
 //! one to two election timeouts more, and then starts a pre-vote. The election timeout is three round trips, so that
 //! two candidates that collide rarely do so again.
 //!
+//! A voter that knows that its leader's process has ended waives the lease, and starts pre-votes at once. They succeed
+//! only if a majority has the same evidence, or has timed out.
+//!
 //! Only a leader keeps openraft's election timer. There it fires only after a leadership transfer has expired, and it is
 //! the only way out of that state: the leader sends no heartbeats, accepts no writes, and ignores a triggered election.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_channel::mpsc::UnboundedReceiver;
+use futures_util::{StreamExt, stream};
 use openraft::ServerState;
-use openraft_rt::{AsyncRuntime, Instant, WatchReceiver};
+use openraft::raft::TransferLeaderRequest;
+use openraft_rt::{AsyncRuntime, Instant, Select2, WatchReceiver};
 use zipnet_core::crypto::random::Random;
 
 use super::machine::Machine;
 use super::network::{Raft, Rpc};
+use super::types::Vote;
 use crate::world::World;
 
 /// The leader lease. A voter grants no vote for this long after it last heard from the leader, and a leader that no
@@ -31,27 +39,40 @@ const SILENCE: u32 = 6;
 const ELECTION_TIMEOUT_MIN: u32 = 3;
 /// Caps the election timeout, so that neither a slow path nor deliberately late replies postpone elections further.
 const ELECTION_TIMEOUT_MAX: u32 = 12;
+/// After a leader's process has ended, the first pre-vote waits for a heartbeat interval divided by this. Each further one
+/// waits twice as long, because the other voters may learn of the end later.
+const HURRY: u32 = 10;
 
 const _: () = assert!(SILENCE + ELECTION_TIMEOUT_MIN > LEASE, "the first voter that is asked would refuse");
 
 /// The randomized election timeout, if a majority replies within `round_trip`. `jitter` is in thousandths.
 fn election_timeout(heartbeat: Duration, round_trip: Duration, jitter: u32) -> Duration {
     let base = (round_trip * 3).clamp(heartbeat * ELECTION_TIMEOUT_MIN, heartbeat * ELECTION_TIMEOUT_MAX);
+    randomized(base, jitter)
+}
+
+fn randomized(base: Duration, jitter: u32) -> Duration {
     base + base * jitter / 1000
 }
 
-/// Triggers heartbeats while this node leads and elections while it does not, until consensus stops.
+/// Triggers heartbeats while this node leads and elections while it does not, until consensus stops. `ended_terms` has
+/// the votes of leaders whose processes have ended.
 pub(super) async fn run<W: World, M: Machine, T>(
     raft: Raft<W, M>,
     rpc: Rpc<T>,
     heartbeat: Duration,
     mut random: Random,
+    ended_terms: UnboundedReceiver<Vote>,
 ) {
     let mut draw = || u32::try_from(random.below(1000)).unwrap_or_default();
+    // Consensus outlives its handles.
+    let mut ended_terms = ended_terms.chain(stream::pending());
     let mut metrics = raft.server_metrics();
     // Start with an election, so that a sole voter does not wait for a timeout.
     let mut goes_on = raft.trigger().elect(true).await.is_ok();
     let (mut acted, mut jitter) = (Instant::now(), draw());
+    // The vote of a leader that has ended, and the wait before the next pre-vote.
+    let mut hurry: Option<(Vote, Duration)> = None;
     while goes_on {
         let (leads, voters) = {
             let metrics = metrics.borrow_and_update();
@@ -68,20 +89,32 @@ pub(super) async fn run<W: World, M: Machine, T>(
                 let vote = state.vote_ref();
                 let follows = vote.committed && vote.leader_id.term > 0;
                 let silence = if follows { heartbeat * SILENCE } else { Duration::ZERO };
-                state.vote_last_modified().map(|heard| heard + silence)
+                (*vote, state.vote_last_modified().map(|heard| heard + silence))
             });
-            let Ok(heard) = heard.await else { return };
-            heard.map_or(acted, |heard| heard.max(acted))
-                + election_timeout(heartbeat, rpc.round_trip(&voters), jitter)
+            let Ok((vote, heard)) = heard.await else { return };
+            let timeout = election_timeout(heartbeat, rpc.round_trip(&voters), jitter);
+            hurry.take_if(|(ended, wait)| *ended != vote || *wait > timeout);
+            match hurry {
+                Some((_, wait)) => acted + randomized(wait, jitter),
+                None => heard.map_or(acted, |heard| heard.max(acted)) + timeout,
+            }
         };
         let left = due.saturating_duration_since(Instant::now());
         if !left.is_zero() {
-            match W::Runtime::timeout(left, metrics.changed()).await {
-                Ok(Err(_)) => return,
-                // The state changed or the timer expired, so recompute the deadline.
-                Ok(Ok(())) | Err(_) => continue,
+            let (changed, ended) = (pin!(metrics.changed()), pin!(ended_terms.next()));
+            match W::Runtime::timeout(left, W::Runtime::select2(changed, ended)).await {
+                Ok(Select2::First(Err(_))) => return,
+                Ok(Select2::Second(Some(vote))) => {
+                    // A transfer to another node is openraft's only way to end a lease.
+                    let waiver = TransferLeaderRequest::new(vote, vote.leader_id.voted_for, None);
+                    goes_on = raft.handle_transfer_leader(waiver).await.is_ok();
+                    (acted, hurry) = (Instant::now(), Some((vote, heartbeat / HURRY)));
+                }
+                Ok(Select2::First(Ok(())) | Select2::Second(None)) | Err(_) => {}
             }
+            continue;
         }
+        hurry = hurry.map(|(vote, wait)| (vote, wait * 2));
         (acted, jitter) = (Instant::now(), draw());
         let trigger = raft.trigger();
         goes_on = if leads { trigger.heartbeat().await } else { trigger.elect(true).await }.is_ok();

@@ -12,10 +12,13 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Command;
 use zipnet_link::endpoint::RESEND;
 
-/// How long commands wait for the rest of their phase. After that, the log shows which servers are missing.
-const HOLD: Duration = Duration::from_millis(200);
+/// How long commands wait for the rest of their phase, beyond the round trip that the other servers need. After that, the
+/// log shows which servers are missing.
+const HOLD_MIN: Duration = Duration::from_millis(200);
+/// Neither a slow path nor deliberately late replies make commands wait longer.
+const HOLD_MAX: Duration = Duration::from_millis(800);
 
-const _: () = assert!(HOLD.as_millis() * 4 < RESEND.as_millis(), "holding a command causes no resend");
+const _: () = assert!(HOLD_MAX.as_millis() < RESEND.as_millis(), "the leader does not resend what it holds");
 
 /// A phase of a round, with the digest of its header or record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,6 +84,7 @@ impl Batch {
     pub(super) fn add(
         &mut self,
         now: Time,
+        round_trip: Duration,
         command: Vec<u8>,
         share: Option<Share>,
         has_backlog: impl FnOnce() -> bool,
@@ -98,7 +102,7 @@ impl Batch {
             None => {
                 self.seen.insert(server, hash);
                 self.held.push(command);
-                self.due.get_or_insert(now.after(HOLD));
+                self.due.get_or_insert(now.after(HOLD_MIN.saturating_add(round_trip).min(HOLD_MAX)));
                 if awaited.iter().all(|server| self.seen.contains_key(server)) {
                     released.extend(self.release());
                 }
@@ -126,7 +130,7 @@ impl Batch {
             self.held.len()
         );
         assert!(
-            self.due.is_none_or(|due| now < due && due <= now.after(HOLD)),
+            self.due.is_none_or(|due| now < due && due <= now.after(HOLD_MAX)),
             "the batch deadline {:?} is out of range at {now:?}",
             self.due
         );
@@ -162,7 +166,7 @@ mod tests {
     fn add(batch: &mut Batch, server: u8, command: u8, has_backlog: bool) -> Vec<Vec<u8>> {
         let awaited = (1..=3).map(peer).collect();
         let share = Share { phase: Phase::Partials(Digest::default()), server: peer(server), awaited };
-        batch.add(Time(u64::from(server)), vec![command], Some(share), || has_backlog)
+        batch.add(Time(u64::from(server)), Duration::ZERO, vec![command], Some(share), || has_backlog)
     }
 
     #[test]
@@ -170,7 +174,7 @@ mod tests {
         let mut batch = Batch::default();
         assert_eq!(add(&mut batch, 2, 20, false), NOTHING);
         assert_eq!(add(&mut batch, 1, 10, false), NOTHING);
-        assert_eq!(batch.deadline(), Time(2).after(HOLD), "later commands do not postpone the first");
+        assert_eq!(batch.deadline(), Time(2).after(HOLD_MIN), "later commands do not postpone the first");
         assert_eq!(add(&mut batch, 3, 30, false), [[20], [10], [30]]);
         assert_eq!(batch.deadline(), Time::NEVER);
     }
@@ -185,10 +189,20 @@ mod tests {
     }
 
     #[test]
+    fn the_wait_follows_the_round_trip_up_to_a_limit() {
+        for (round_trip, wait) in [(0, 200), (300, 500), (60_000, 800)] {
+            let (mut batch, awaited) = (Batch::default(), vec![peer(1), peer(2)]);
+            let share = Share { phase: Phase::Partials(Digest::default()), server: peer(1), awaited };
+            batch.add(Time(0), Duration::from_millis(round_trip), vec![1], Some(share), || false);
+            assert_eq!(batch.deadline(), Time(0).after(Duration::from_millis(wait)));
+        }
+    }
+
+    #[test]
     fn other_commands_do_not_overtake_held_ones() {
         let mut batch = Batch::default();
         add(&mut batch, 1, 10, false);
-        assert_eq!(batch.add(Time(5), vec![99], None, || false), [[10], [99]]);
+        assert_eq!(batch.add(Time(5), Duration::ZERO, vec![99], None, || false), [[10], [99]]);
     }
 
     #[test]

@@ -22,7 +22,7 @@ use crate::admit::{ConnectionId, LogView, Present, Verdict, YIELDS_MAX, two_logs
 use crate::config::PeerAddress;
 use crate::consensus::Transport;
 use crate::event::{Event, Observer};
-use crate::frame::{Frame, Hello, Refusal};
+use crate::frame::{Farewell, Frame, Hello, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::services::quotes;
 use crate::world::{Channel, Connection, LinkError};
@@ -42,6 +42,8 @@ pub(super) struct LinkedServer {
     pub(super) has_reported: bool,
     /// Whether the link began after the server's farewell. It may be a new process that does not know of that.
     after_farewell: bool,
+    /// Identifies its process.
+    incarnation: [u8; 16],
 }
 
 /// The connections of linked servers, shared with the tasks of consensus.
@@ -202,13 +204,24 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             self.shortage.greet(node, &peer);
         }
         let (Role::Server, Some(entry)) = (role, node.links.get(connection)) else { return };
-        let Some(store) = node.links.hello(&peer).and_then(|hello| hello.store) else { return };
+        let Some(&Hello { store: Some(store), incarnation, .. }) = node.links.hello(&peer) else { return };
         let id = RaftId { peer, store };
+        if let Some((leader, process)) = self.unlinked_leader.take_if(|(leader, _)| leader.peer == peer)
+            && process != incarnation
+        {
+            self.raft.process_ended(leader);
+        }
         lock(&self.routes.0).insert(id, entry.connection.clone());
         let standing = lock(&self.member).server.committee().servers().get(&peer).map(|it| it.standing);
         let after_farewell = standing == Some(AnnouncedState::Leaving);
-        let server =
-            LinkedServer { id, voters: None, reach: BTreeSet::new(), has_reported: false, after_farewell };
+        let server = LinkedServer {
+            id,
+            voters: None,
+            reach: BTreeSet::new(),
+            has_reported: false,
+            after_farewell,
+            incarnation,
+        };
         self.servers.insert(peer, server);
         self.reach.linked(self.me.peer, peer);
         self.name_voters(node, connection);
@@ -250,9 +263,18 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn unlinked(&mut self, node: &Node<W, C>, gone: &Gone) {
-        if let Some(LinkedServer { id, .. }) = self.servers.remove(&gone.peer) {
+        if let Some(LinkedServer { id, incarnation, .. }) = self.servers.remove(&gone.peer) {
             lock(&self.routes.0).remove(&id);
             self.raft.parted(id);
+            if self.leader == Some(id.peer) && node.end.is_none() {
+                match gone.farewell {
+                    Some(Farewell::Departing | Farewell::Yielding) => self.raft.process_ended(id),
+                    // Anybody on the path can break a link, so only the leader's next hello tells.
+                    Some(Farewell::Spare | Farewell::Replaced) | None => {
+                        self.unlinked_leader = Some((id, incarnation))
+                    }
+                }
+            }
             self.reach.invalidate_search();
             self.update_trusted(node);
             // If this waited for a timer that is late, the others would take a dead voter for a cut link.

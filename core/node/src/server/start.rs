@@ -141,6 +141,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         leader: None,
         led_since: now,
         leader_contact: LeaderContact::new(now),
+        unlinked_leader: None,
         batch: super::Batch::default(),
         changing: false,
         told_voters: BTreeMap::new(),

@@ -535,6 +535,85 @@ fn a_node_that_is_busy_says_nothing_of_what_it_has() {
 }
 
 #[test]
+fn pipelined_requests_are_executed_in_order() {
+    block_on(async {
+        let (group, node) = followed_puppet().await;
+        let vote = leader_vote(5, 1);
+        drop(group.take_heard(1));
+        let append =
+            |prev, entries, commit| Request::Append { vote, prev: Some(at(5, prev)), entries, commit };
+        for request in [
+            append(0, vec![entry(5, 1, vec![1; 64 << 10])], None),
+            append(1, vec![entry(5, 2, vec![2])], None),
+            append(2, vec![], Some(at(5, 2))),
+        ] {
+            assert_eq!(send(&node, 1, request), Ok(()));
+        }
+
+        assert_eq!(eventually_heard(&group, 1, 3).await, [Reply::Appended; 3]);
+        eventually("the commit index has arrived", || node.state().committed == Some(2)).await;
+    });
+}
+
+#[test]
+fn a_leader_sends_ahead_and_survives_a_conflict_that_overtakes_an_acknowledgement() {
+    block_on(async {
+        let group = led_by_puppets().await;
+        let node = group.node(1);
+        let mut overtaken = 0;
+        for turn in 0..30_000_u64 {
+            for command in [turn, !turn] {
+                node.propose(command.to_be_bytes().to_vec());
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+            let mut requests = [2, 3].map(|puppet| group.take_requests(puppet));
+            let ends_at = |request: &Request, id| matches!(request, Request::Append { entries, .. } if entries.last().is_some_and(|it| it.log_id == id));
+            let ahead = requests[0].iter().position(|(_, request)| {
+                let Request::Append { prev: Some(prev), .. } = request else { return false };
+                requests[0].iter().any(|(_, earlier)| ends_at(earlier, *prev))
+            });
+            if let Some(ahead) = ahead {
+                send_reply(&node, 2, requests[0].remove(ahead).0, Reply::Conflict).unwrap();
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                overtaken += 1;
+            }
+            for (puppet, requests) in [2, 3].into_iter().zip(requests) {
+                for (number, request) in requests {
+                    send_reply(&node, puppet, number, honest(&request)).unwrap();
+                }
+            }
+            assert!(!group.failed(1), "{:?}", group.events(1).last());
+            if overtaken == 3 {
+                return;
+            }
+        }
+        panic!("it always waited for a reply");
+    });
+}
+
+#[test]
+fn only_the_end_of_the_leaders_process_waives_its_lease() {
+    block_on(async {
+        let (group, node) = followed_puppet_in(Group { heartbeat_ms: 10_000, ..Group::default() }).await;
+        let ballot = Ballot { vote: Vote::new(6, NodeId(id(3))), last: Some(at(5, 0)), transfer: false };
+        let is_granted = async || {
+            drop(group.take_heard(3));
+            assert_eq!(send(&node, 3, Request::PreVote(ballot)), Ok(()));
+            matches!(eventually_heard(&group, 3, 1).await[..], [Reply::Voted { granted: true, .. }])
+        };
+
+        node.parted(id(1));
+        node.process_ended(id(3));
+        assert!(!is_granted().await);
+
+        node.process_ended(id(1));
+        let pre_votes = || group.take_requests(1).iter().any(|(_, it)| matches!(it, Request::PreVote(_)));
+        eventually("it starts an election", pre_votes).await;
+        assert!(is_granted().await);
+    });
+}
+
+#[test]
 fn a_node_that_is_too_busy_for_a_snapshot_says_so() {
     block_on(async {
         let (group, node) = followed_puppet().await;
@@ -624,7 +703,10 @@ fn a_lost_link_is_not_waited_for() {
 
 /// A follower in a group of three voters, whose leader is controlled by the test.
 async fn followed_puppet() -> (Group, Node) {
-    let group = Group::default();
+    followed_puppet_in(Group::default()).await
+}
+
+async fn followed_puppet_in(group: Group) -> (Group, Node) {
     group.puppet(1);
     group.puppet(3);
     group.open(2).await;

@@ -3,9 +3,13 @@
 
 use std::io;
 use std::pin::pin;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{self, BoxFuture};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -13,29 +17,35 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
+use zipnet_link::host::lock;
 
 use super::outgoing::Unanswered;
-use super::{Rpc, Transport, reply_timeout};
+use super::pipeline::Pipeline;
+use super::{Rpc, Transport, channel, reply_timeout};
 use crate::consensus::codec::{Ballot, Reply, Request};
 use crate::consensus::pace::{self, Pace};
 use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, Types, Vote, command_len};
-use crate::world::LinkError;
+use crate::world::{Channel, LinkError};
+
+/// What an `Append` request tells openraft.
+pub(super) type Answer<R> = Result<AppendResult<Types<R>>, RPCError<Types<R>>>;
 
 /// Creates a [`Client`] for each peer that openraft contacts.
 pub(in crate::consensus) struct Network<T>(pub(in crate::consensus) Rpc<T>);
 
 /// openraft's RPC client for one peer.
 pub(in crate::consensus) struct Client<T> {
-    rpc: Rpc<T>,
+    pub(super) rpc: Rpc<T>,
     to: NodeId,
-    pace: Pace,
+    /// Shared by the requests in flight.
+    pace: Mutex<Pace>,
 }
 
 impl<T: Transport, R: AsyncRuntime> RaftNetworkFactory<Types<R>> for Network<T> {
     type Network = Client<T>;
 
     async fn new_client(&mut self, to: NodeId, (): &()) -> Client<T> {
-        Client { rpc: self.0.clone(), to, pace: Pace::default() }
+        Client { rpc: self.0.clone(), to, pace: Mutex::default() }
     }
 }
 
@@ -46,7 +56,8 @@ impl<T: Transport> Client<T> {
         action: RPCTypes,
         timeout: Duration,
     ) -> Result<Reply, RPCError<Types<R>>> {
-        self.to_rpc_result(self.rpc.call::<R>(self.to.0, request, timeout).await, action)
+        let channel = channel(&request);
+        self.to_rpc_result(self.rpc.call::<R>(self.to.0, channel, request, timeout).await, action)
     }
 
     /// Converts the outcome of a call to openraft's error type.
@@ -83,35 +94,68 @@ impl<T: Transport> Client<T> {
         }
     }
 
+    pub(super) fn pace(&self) -> Pace {
+        *lock(&self.pace)
+    }
+
+    /// Whether the peer has not acknowledged the entry that a request follows.
+    pub(super) fn is_guess<R: AsyncRuntime>(&self, request: &AppendEntriesRequest<Types<R>>) -> bool {
+        request.prev_log_id.is_some_and(|prev| !self.rpc.has_acknowledged(self.to.0, request.vote, &prev))
+    }
+
+    /// Sends one of openraft's requests. It continues the last of `ahead` requests that are still in flight.
+    pub(super) async fn replicate<R: AsyncRuntime>(
+        &self,
+        request: AppendEntriesRequest<Types<R>>,
+        ahead: usize,
+    ) -> Answer<R> {
+        let is_guess = ahead == 0 && self.is_guess(&request);
+        let AppendEntriesRequest { vote, prev_log_id: prev, entries, leader_commit: commit } = request;
+        if is_guess && pace::is_heavy(entries.iter().map(command_len)) {
+            // openraft searches for the end of the peer's log with requests that carry entries. Probe with an empty
+            // request first, so that a wrong guess wastes no bandwidth.
+            if let Err(refusal) = self.append(vote, prev, Vec::new(), commit, 0).await? {
+                return Ok(Err(refusal));
+            }
+        }
+        self.append(vote, prev, entries, commit, ahead).await
+    }
+
     async fn append<R: AsyncRuntime>(
-        &mut self,
+        &self,
         vote: Vote,
         prev: Option<LogId>,
         mut entries: Vec<Entry>,
         commit: Option<LogId>,
-    ) -> Result<AppendResult<Types<R>>, RPCError<Types<R>>> {
-        let commit = commit.max(self.rpc.0.committed_before);
-        entries.truncate(self.pace.fits(entries.iter().map(command_len)));
+        ahead: usize,
+    ) -> Answer<R> {
+        let (commit, pace) = (commit.max(self.rpc.0.committed_before), self.pace());
+        entries.truncate(pace.fits(entries.iter().map(command_len)));
         let ids: Vec<LogId> = entries.iter().map(|entry| entry.log_id).collect();
         let (bytes, is_heartbeat) = (entries.iter().map(command_len).sum(), entries.is_empty());
         let usual = self.rpc.timeout(self.to.0).min(self.rpc.0.reply_max);
-        let timeout = if is_heartbeat { usual } else { self.pace.timeout(usual) };
+        // Only one channel keeps the order, and the peer writes the earlier requests to its disk first.
+        let (channel, timeout) = if is_heartbeat && ahead == 0 {
+            (Channel::Consensus, usual)
+        } else {
+            (Channel::Bulk, pace.timeout(usual) * u32::try_from(ahead + 1).unwrap_or(1))
+        };
         // A conflict shows a loss only if the acknowledgement came before the request, because replies can be reordered.
         let was_acknowledged = prev.is_some_and(|prev| self.rpc.has_acknowledged(self.to.0, vote, &prev));
         let begun = R::Instant::now();
         let request = Request::Append { vote, prev, entries, commit };
-        let answer = self.rpc.call::<R>(self.to.0, request, timeout).await;
+        let answer = self.rpc.call::<R>(self.to.0, channel, request, timeout).await;
         if !is_heartbeat {
+            let unloaded = self.rpc.unloaded_timeout(self.to.0).min(usual);
+            let mut pace = lock(&self.pace);
             match &answer {
                 Ok(Reply::Failed) => {}
-                Ok(_) => {
-                    self.pace.arrived(bytes, begun.elapsed(), self.rpc.unloaded_timeout(self.to.0).min(usual))
-                }
-                Err(Unanswered::Timeout(_)) => self.pace.late(),
+                Ok(_) => pace.arrived(bytes, begun.elapsed(), unloaded),
+                Err(Unanswered::Timeout(_)) => pace.late(),
                 // The peer may reconnect over another path.
                 Err(Unanswered::Link(
                     LinkError::Closed(_) | LinkError::Unreachable | LinkError::Violation(_),
-                )) => self.pace.disconnected(),
+                )) => pace.disconnected(),
                 // The link is up but the request was not sent, which says nothing about the path.
                 Err(Unanswered::Link(LinkError::Full | LinkError::TooLarge)) => {}
             }
@@ -129,8 +173,11 @@ impl<T: Transport> Client<T> {
                 Ok(Ok(Some(last)))
             }
             (Reply::AppendedUpTo(last), _) if last == prev || last.is_none() && is_heartbeat => Ok(Ok(prev)),
-            // openraft assumes that no conflict occurs at the start of the log or at an acknowledged entry.
-            (Reply::Conflict, Some(prev)) if !self.rpc.has_acknowledged(self.to.0, vote, &prev) => {
+            // openraft assumes that no conflict occurs at the start of the log or at an acknowledged entry. It gets this
+            // answer only after those of the requests ahead.
+            (Reply::Conflict, Some(prev))
+                if ahead == 0 && !self.rpc.has_acknowledged(self.to.0, vote, &prev) =>
+            {
                 Ok(Err(AppendError::Conflict { log_id: prev, hint: None }))
             }
             // The peer may have forgotten a vote as well, so its log is not repaired.
@@ -147,21 +194,20 @@ impl<T: Transport> Client<T> {
 impl<T: Transport, R: AsyncRuntime> RaftNetworkV2<Types<R>> for Client<T> {
     type SnapshotData = Bytes;
 
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types<R>>,
+    async fn append_entries(&mut self, request: AppendEntriesRequest<Types<R>>, _: RPCOption) -> Answer<R> {
+        self.replicate(request, 0).await
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
         _: RPCOption,
-    ) -> Result<AppendResult<Types<R>>, RPCError<Types<R>>> {
-        let AppendEntriesRequest { vote, prev_log_id: prev, entries, leader_commit: commit } = request;
-        let is_guess = prev.is_some_and(|prev| !self.rpc.has_acknowledged(self.to.0, vote, &prev));
-        if is_guess && pace::is_heavy(entries.iter().map(command_len)) {
-            // openraft searches for the end of the peer's log with requests that carry entries. Probe with an empty
-            // request first, so that a wrong guess wastes no bandwidth.
-            if let Err(refusal) = self.append(vote, prev, Vec::new(), commit).await? {
-                return Ok(Err(refusal));
-            }
-        }
-        self.append(vote, prev, entries, commit).await
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Answer<R>>, RPCError<Types<R>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types<R>>> + Send + Unpin + 'static,
+    {
+        let mut pipeline = Pipeline::new(self, requests);
+        future::ok(stream::poll_fn(move |context| pipeline.poll_answer(context)).boxed()).boxed()
     }
 
     async fn vote(

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_channel::oneshot;
 use openraft::RaftState;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
@@ -87,9 +88,13 @@ impl<T: Transport> Rpc<T> {
                 };
                 let serving = Serving::begin(self, from).ok_or_else(busy)?;
                 let handler = handler.clone();
+                let (predecessor, executing) = self.order(from, &request);
                 drop(W::Runtime::spawn(async move {
+                    if let Some(predecessor) = predecessor {
+                        predecessor.await.ok();
+                    }
                     let answer = serving.rpc.answer(&handler, request).await;
-                    drop(installing);
+                    drop((installing, executing));
                     match answer {
                         Ok(reply) => serving.rpc.reply(from, channel, number, reply),
                         Err(refusal) => (handler.on_event)(Event::Refused { from, refusal }),
@@ -98,6 +103,26 @@ impl<T: Transport> Rpc<T> {
                 Ok(())
             }
         }
+    }
+
+    /// Keeps pipelined requests in order, because their tasks run in any. Returns what closes once the request that this
+    /// one continues has been executed, and what to drop after its own execution.
+    ///
+    /// A heartbeat continues entries that were acknowledged, so it does not wait for the disk.
+    fn order(
+        &self,
+        from: RaftId,
+        request: &Request,
+    ) -> (Option<oneshot::Receiver<()>>, Option<oneshot::Sender<()>>) {
+        let Request::Append { prev, entries, .. } = request else { return (None, None) };
+        let latest = &mut lock(&self.0.state).latest_appends;
+        let continues = latest.get(&from).is_some_and(|(last, _)| Some(last) == prev.as_ref());
+        let Some(last) = entries.last().map(|entry| entry.log_id).or(prev.filter(|_| continues)) else {
+            return (None, None);
+        };
+        let (executing, executed) = oneshot::channel();
+        let predecessor = latest.insert(from, (last, executed)).filter(|_| continues);
+        (predecessor.map(|(_, executed)| executed), Some(executing))
     }
 
     /// Send errors are ignored, because the peer retries.

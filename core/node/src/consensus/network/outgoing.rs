@@ -9,7 +9,7 @@ use openraft_rt::{AsyncRuntime, Instant as _};
 use zipnet_core::types::id::RaftId;
 use zipnet_link::host::lock;
 
-use super::{PendingRequest, RoundTrip, Rpc, Transport, channel};
+use super::{PendingRequest, RoundTrip, Rpc, Transport};
 use crate::consensus::codec::{self, Frame, Reply, Request};
 use crate::consensus::types::{LogId, Vote};
 use crate::world::{Channel, LinkError};
@@ -25,6 +25,7 @@ impl<T: Transport> Rpc<T> {
     pub(super) async fn call<R: AsyncRuntime>(
         &self,
         to: RaftId,
+        channel: Channel,
         request: Request,
         timeout: Duration,
     ) -> Result<Reply, Unanswered> {
@@ -43,7 +44,6 @@ impl<T: Transport> Rpc<T> {
         };
         // Removes the pending request even if this future is cancelled.
         let _pending = PendingGuard { rpc: self, key: (to, number) };
-        let channel = channel(&request);
         let message = codec::encode_frame(&Frame::Request(number, request));
         let begun = R::Instant::now();
         self.0.transport.send(to, channel, message.into()).map_err(Unanswered::Link)?;
@@ -100,6 +100,11 @@ impl<T> Rpc<T> {
         // Half of the voters, rounded down, form a majority together with this node.
         let last = (voters.len() / 2).checked_sub(1);
         last.and_then(|last| known.get(last)).copied().unwrap_or_default()
+    }
+
+    /// The round-trip time of the path to the most distant peer; zero if that is unknown.
+    pub(in crate::consensus) fn longest_path(&self) -> Duration {
+        lock(&self.0.state).round_trips.values().filter_map(|known| known.least).max().unwrap_or_default()
     }
 
     /// Records that a peer has acknowledged the entries up to `upto` under this node's `vote`.
