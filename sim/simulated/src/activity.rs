@@ -7,17 +7,21 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::machine::{Effect, Job, Outbox};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Command;
 use zipnet_facts::{Change, Fact};
 use zipnet_node::kinds::Kinds;
 use zipnet_node::status::{Status, View};
 use zipnet_node::world::Channel;
 use zipnet_sim_engine::site::cast::{Cast, NodeId};
+use zipnet_sim_world::random::Quantiles;
 use zipnet_sim_world::util::count;
 
 use self::latencies::Latencies;
+use self::phases::{Phase, Phases};
 use crate::machines::Machines;
 
 mod latencies;
+mod phases;
 
 /// How many words of a warning identify it.
 const WARNING_WORDS: usize = 6;
@@ -49,15 +53,16 @@ pub(super) struct Activity {
     /// The number of messages and their bytes, by the role of the sender, their kind and the role of the recipient.
     sent: BTreeMap<[&'static str; 3], (u64, u64)>,
     latencies: Latencies,
+    phases: Option<Phases>,
     /// The causes and notes in each node's latest status.
     shown: BTreeMap<NodeId, BTreeSet<String>>,
 }
 
 impl Activity {
-    pub(super) fn new(cast: &Cast) -> Self {
+    pub(super) fn new(cast: &Cast, latency: &Quantiles) -> Self {
         let roles = Vec::from_iter((0..cast.len()).map(|node| role_of(cast, node)));
         let peers = (0..cast.len()).map(|node| (cast.peer(node), roles[node])).collect();
-        Self { roles, peers, ..Self::default() }
+        Self { roles, peers, phases: Phases::at(latency), ..Self::default() }
     }
 
     /// A process starts, perhaps with a new identity.
@@ -69,6 +74,9 @@ impl Activity {
 
     pub(super) fn logged(&mut self, node: NodeId, now: Time, fact: &Fact) {
         self.latencies.logged(node, self.roles[node], now, fact);
+        if let Some(phases) = &mut self.phases {
+            phases.logged(now, fact);
+        }
         if let Fact::Stalled { causes } = fact {
             causes.iter().for_each(|it| self.count(node, "logged", fact.name(), it.cause.to_string()));
         } else {
@@ -84,8 +92,11 @@ impl Activity {
     }
 
     /// Counts the jobs that a machine gives its keyring, which take most of a node's processor time.
-    pub(super) fn computed(&mut self, node: NodeId, effects: &Outbox) {
+    pub(super) fn computed(&mut self, node: NodeId, now: Time, effects: &Outbox) {
         for effect in effects.iter() {
+            if let (Effect::Propose(Command::OpenRound(header)), Some(phases)) = (effect, &mut self.phases) {
+                phases.note(now, header.round, Phase::Proposal);
+            }
             if let Effect::Work(job) = effect {
                 self.count(node, "computed", job_name(job), String::new());
             }
@@ -155,6 +166,7 @@ impl Activity {
             all.insert(format!("bytes per {kind} from {from} to {to}"), bytes / messages);
         }
         all.extend(self.latencies.medians());
+        all.extend(self.phases.iter().flat_map(Phases::medians));
         all
     }
 }

@@ -475,7 +475,7 @@ impl State {
         let founder = known.remains.founder(&known.subject.peer, seen);
         match seen {
             Seen::Fact(fact) => self.activity.logged(node, now, fact),
-            Seen::Step(Step::Took { effects, .. }) => self.activity.computed(node, effects),
+            Seen::Step(Step::Took { effects, .. }) => self.activity.computed(node, now, effects),
             Seen::Status(view) => self.activity.showed(node, view),
             _ => {}
         }

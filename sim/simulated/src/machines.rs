@@ -158,7 +158,7 @@ impl Machines {
         let looks = simulation.random("looks").fork(&scenario.title);
         // On such a network every node delays the others, even without a fault.
         let slow = wires::model(scenario).latency.median() > Duration::from_millis(300);
-        collector.activity(|activity| *activity = Activity::new(&cast));
+        collector.activity(|activity| *activity = Activity::new(&cast, &wires::model(scenario).latency));
         for (node, member) in cast.all() {
             let mut host = simulation.host(&member.name, Address(first_address(&cast, node)), member.peer);
             let heard = overheard.get(member.home).cloned().unwrap_or_default();

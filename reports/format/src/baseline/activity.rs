@@ -121,7 +121,7 @@ fn outliers_needed(saved: u32, runs: usize) -> usize {
 
 /// Whether a value is a duration or a size, which does not grow with the duration of its run.
 fn is_amount(name: &str) -> bool {
-    name.starts_with("ms ") || name.starts_with("bytes per ")
+    ["ms ", "bytes per ", "one-way delays "].iter().any(|unit| name.starts_with(unit))
 }
 
 fn names<'a>(runs: &[&'a RunResult]) -> BTreeSet<&'a String> {
