@@ -188,9 +188,7 @@ impl Configuration {
         if !old.peers.is_subset(&peers) {
             text = list_lines(&old.text).filter(|line| !is_dropped(line)).collect();
         }
-        for peer in peers.difference(&old.peers) {
-            append_line(&mut text, &peer.to_string());
-        }
+        append_lines(&mut text, peers.difference(&old.peers).map(PeerId::to_string));
         let pending = &old.pending & &peers;
         self.files.insert(variable, Rc::new(ListFile { text, peers, pending, readers: old.readers.clone() }));
     }
@@ -209,10 +207,13 @@ impl Configuration {
             let rest = line.trim_start_matches(pasted::is_blank).strip_prefix(READER_PREFIX);
             rest.and_then(|rest| parse_peer_line(rest).ok()?).is_some_and(|peer| !readers.contains(&peer))
         };
-        let mut text = String::from_iter(list_lines(&list.text).filter(|line| !is_dropped(line)));
-        for reader in readers.difference(&list.readers) {
-            append_line(&mut text, &format!("{READER_PREFIX} {reader}"));
-        }
+        let mut text = if list.readers.is_subset(&readers) {
+            list.text.clone()
+        } else {
+            list_lines(&list.text).filter(|line| !is_dropped(line)).collect()
+        };
+        let added = readers.difference(&list.readers);
+        append_lines(&mut text, added.map(|reader| format!("{READER_PREFIX} {reader}")));
         *list = Rc::new(ListFile { text, readers, ..ListFile::clone(list) });
     }
 
@@ -246,11 +247,17 @@ impl Configuration {
     }
 }
 
-/// Adds a line, with the line end that the text has.
-fn append_line(text: &mut String, line: &str) {
+/// Adds lines, with the line end that the text has.
+fn append_lines(text: &mut String, lines: impl Iterator<Item = String>) {
+    // This searches the whole text, so it must stay out of the loop.
     let end = line_end(text);
-    let gap = if text.is_empty() || text.ends_with(['\r', '\n']) { "" } else { end };
-    *text += &format!("{gap}{line}{end}");
+    for line in lines {
+        if !text.is_empty() && !text.ends_with(['\r', '\n']) {
+            text.push_str(end);
+        }
+        text.push_str(&line);
+        text.push_str(end);
+    }
 }
 
 /// The peer on a line of a list, and the line without the mark of a pending member.
