@@ -5,7 +5,7 @@ use serde_json::Value;
 use zipnet_core::types::id::PeerId;
 
 use super::arguments::subcommand;
-use super::select;
+use super::select::NodeIndex;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
@@ -28,8 +28,11 @@ pub(crate) async fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Re
         bail!("only servers count members, and this folder has none");
     }
     let mut members = Vec::new();
-    for name in matches.get_many::<String>("member").into_iter().flatten() {
-        members.push(select::find(deployment, name)?.peer.ok_or_else(|| format!("{name} is not a member"))?);
+    if let Some(names) = matches.get_many::<String>("member") {
+        let index = NodeIndex::new(deployment)?;
+        for name in names {
+            members.push(index.find(name)?.peer.ok_or_else(|| format!("{name} is not a member"))?);
+        }
     }
     if members.is_empty() && !deployment.next.pending.is_empty() {
         members = taking_part(deployment).await.advice("to count members regardless, name them")?;

@@ -5,7 +5,7 @@ use zipnet_facts::pasted;
 use zipnet_node::config::parse_peer;
 
 use super::arguments::{key_flag, node_argument, subcommand};
-use super::select::{self, Selected};
+use super::select::{self, NodeIndex, Selected};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::statements::OFFLINE;
@@ -26,16 +26,19 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
         return remove_one(deployment, written, matches);
     }
 
+    let index = NodeIndex::new(deployment).context(all[0])?;
     let mut members = Vec::new();
     for written in all {
-        let Selected { name, kind, peer, .. } = select::find(deployment, written).context(written)?;
+        let Selected { name, kind, peer, .. } = index.find(written).context(written)?;
         let (Kind::Client, Some(member)) = (kind, peer) else {
             bail!("only members can be removed together, so remove {name} on its own");
         };
         members.push(member);
     }
-    for member in members {
-        deployment.next.remove(member, &deployment.name(member));
+
+    let names = deployment.names_of(&members);
+    for (member, name) in members.into_iter().zip(names) {
+        deployment.next.remove(member, &name);
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod own;
 
+use std::cell::LazyCell;
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
@@ -210,16 +211,22 @@ impl Deployment {
     }
 
     fn names(&self, peers: &[PeerId]) -> String {
-        let mut folders = member_names::all(&self.files).unwrap_or_default();
-        folders.extend(self.folders.iter().filter_map(|folder| Some((folder.peer?, folder.name.clone()))));
-        let name = |peer: &PeerId| match (
-            self.next.node(*peer).or_else(|| self.applied.node(*peer)),
-            folders.get(peer),
-        ) {
-            (Some(node), _) => node.name.clone(),
-            (None, folder) => folder.map_or_else(|| format!("client {}", peer.short()), Clone::clone),
+        names(&self.labels(peers))
+    }
+
+    /// What the steps call each peer. Unlike [`Self::names_of`], this uses the private names of members.
+    fn labels(&self, peers: &[PeerId]) -> Vec<String> {
+        // Most steps name no member, and the list can be long.
+        let undescribed = LazyCell::new(|| {
+            let mut names = member_names::all(&self.files).unwrap_or_default();
+            names.extend(self.folders.iter().filter_map(|folder| Some((folder.peer?, folder.name.clone()))));
+            names
+        });
+        let name = |peer: &PeerId| match self.next.node(*peer).or_else(|| self.applied.node(*peer)) {
+            Some(node) => node.name.clone(),
+            None => undescribed.get(peer).map_or_else(|| format!("client {}", peer.short()), Clone::clone),
         };
-        names(&Vec::from_iter(peers.iter().map(name)))
+        peers.iter().map(name).collect()
     }
 
     /// The nodes of a kind that run before and after the change.

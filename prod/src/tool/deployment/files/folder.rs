@@ -183,14 +183,41 @@ impl Deployment {
         self.folders.iter().find(|folder| folder.peer == Some(peer))
     }
 
+    /// Like [`Self::folder`] for each peer that has one, with one pass over the folders.
+    pub(crate) fn folders_of(&self, peers: &[PeerId]) -> Vec<&NodeFolder> {
+        let folders = self.folders_by_peer();
+        peers.iter().filter_map(|peer| folders.get(peer).copied()).collect()
+    }
+
+    /// Of a removed folder and another one with the same peer id, this has the first.
+    fn folders_by_peer(&self) -> BTreeMap<PeerId, &NodeFolder> {
+        let mut folders = BTreeMap::new();
+        for folder in &self.folders {
+            if let Some(peer) = folder.peer {
+                folders.entry(peer).or_insert(folder);
+            }
+        }
+        folders
+    }
+
     pub(crate) fn active(&self, kind: Kind) -> impl Iterator<Item = &NodeFolder> {
         self.folders.iter().filter(move |folder| folder.kind == kind && folder.is_active())
     }
 
     /// A node's name in the description, or that of its folder, or else the beginning of its peer id.
     pub(crate) fn name(&self, peer: PeerId) -> String {
+        self.name_with_folder(peer, self.folder(peer))
+    }
+
+    /// Like [`Self::name`] for each peer, with one pass over the folders.
+    pub(crate) fn names_of(&self, peers: &[PeerId]) -> Vec<String> {
+        let folders = self.folders_by_peer();
+        peers.iter().map(|peer| self.name_with_folder(*peer, folders.get(peer).copied())).collect()
+    }
+
+    fn name_with_folder(&self, peer: PeerId, folder: Option<&NodeFolder>) -> String {
         let described = self.next.node(peer).or_else(|| self.applied.node(peer)).map(|node| &node.name);
-        described.or_else(|| self.folder(peer).map(|it| &it.name)).map_or_else(|| peer.short(), Clone::clone)
+        described.or(folder.map(|it| &it.name)).map_or_else(|| peer.short(), Clone::clone)
     }
 
     /// Whether the folder belongs to a member who runs no other node.

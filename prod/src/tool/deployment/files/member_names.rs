@@ -14,18 +14,53 @@ use crate::error::CliError;
 /// The name of the request in every member's folder, which says nothing about its member.
 const UNNAMED: &str = "member";
 
-/// Names members after the files of their requests, and reports those names. A renamed file corrects a name.
+/// The list, for looking up in both directions.
+pub(crate) struct MemberNames {
+    /// If several lines name a member, this has the last one.
+    by_peer: BTreeMap<PeerId, String>,
+    by_name: BTreeMap<String, Vec<PeerId>>,
+}
+
+impl MemberNames {
+    pub(crate) fn read(files: &Files) -> Result<Self, CliError> {
+        let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
+        let mut names = Self { by_peer: BTreeMap::new(), by_name: BTreeMap::new() };
+        for (peer, name) in entries(&text) {
+            names.by_peer.insert(peer, name.to_owned());
+            names.by_name.entry(name.to_owned()).or_default().push(peer);
+        }
+        Ok(names)
+    }
+
+    pub(crate) fn name(&self, peer: PeerId) -> Option<&str> {
+        self.by_peer.get(&peer).map(String::as_str)
+    }
+
+    /// The present and former members with this name, which may end like the file of a request.
+    pub(crate) fn peers(&self, name: &str) -> &[PeerId] {
+        self.by_name.get(bare(name)).map_or(&[], Vec::as_slice)
+    }
+}
+
+/// Names present members after the files of their requests, and reports those names. A renamed file corrects a name.
 pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) -> Result<(), CliError> {
     let Deployment { files, next, report, .. } = deployment;
     let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
-    let (mut names, mut changed) = (all(files)?, BTreeMap::new());
+    let mut names = all(files)?;
+    // The present members that have each name.
+    let mut bearers = BTreeMap::<String, BTreeSet<PeerId>>::new();
+    for (peer, name) in names.iter().filter(|(peer, _)| next.kind_of(**peer).is_some()) {
+        bearers.entry(name.clone()).or_default().insert(*peer);
+    }
+
+    let mut changed = BTreeMap::new();
     for (peer, path) in requests {
         let (name, client) = (name_of(path), format!("client {}", peer.short()));
         if names.get(peer).is_some_and(|known| *known == name || name == UNNAMED) {
             continue;
         }
         report.note(&client, &format!("is named {name} in this folder"));
-        if names.iter().any(|(other, known)| *known == name && next.kind_of(*other).is_some()) {
+        if bearers.get(&name).is_some_and(|others| !others.is_empty()) {
             let note = format!(
                 "has the same name as another member. If that is its lost key, remove that one by its id; the next \
                  time, use rotate {name} --pending. Otherwise rename its request, and add it again"
@@ -33,8 +68,12 @@ pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) 
             report.note(&client, &note);
         }
         changed.insert(*peer, format!("{peer} # {name}\n"));
-        names.insert(*peer, name);
+        if let Some(former) = names.insert(*peer, name.clone()) {
+            bearers.entry(former).or_default().remove(peer);
+        }
+        bearers.entry(name).or_default().insert(*peer);
     }
+
     if !changed.is_empty() {
         let kept = list_lines(&text)
             .map(str::trim_end)
@@ -48,11 +87,6 @@ pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) 
 pub(crate) fn all(files: &Files) -> Result<BTreeMap<PeerId, String>, CliError> {
     let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
     Ok(entries(&text).map(|(peer, name)| (peer, name.to_owned())).collect())
-}
-
-pub(crate) fn find(files: &Files, name: &str) -> Result<BTreeSet<PeerId>, CliError> {
-    let text = files.text(Path::new(MEMBER_NAMES))?.unwrap_or_default();
-    Ok(entries(&text).filter(|(_, known)| *known == bare(name)).map(|(peer, _)| peer).collect())
 }
 
 fn name_of(path: &Path) -> String {

@@ -108,11 +108,11 @@ impl Own<'_> {
                 Vec::from_iter(deployment.folder(*peer).and_then(|folder| self.update(folder, true)))
             }
             Step::Start(..) if self.is_author() => common(true),
-            Step::Start(_, peers) => self.local(peers).flat_map(|folder| deployment.start(folder)).collect(),
-            Step::Stop(_, peers) => self.local(peers).map(|folder| self.retire(folder)).collect(),
-            Step::Retire(server) => {
-                Vec::from_iter(deployment.folder(*server).map(|folder| self.retire(folder)))
+            Step::Start(_, peers) => {
+                deployment.folders_of(peers).into_iter().flat_map(|folder| deployment.start(folder)).collect()
             }
+            Step::Stop(_, peers) => self.retire(peers),
+            Step::Retire(server) => self.retire(&[*server]),
             Step::StartArchive(url) | Step::StopArchive(url) => {
                 common(self.is_author() || deployment.folders.iter().any(|folder| folder.url() == Some(url)))
             }
@@ -176,10 +176,6 @@ impl Own<'_> {
         (!others.is_empty()).then(|| format!("{} {verb} {state}", deployment.names(&others)))
     }
 
-    fn local(&self, peers: &[PeerId]) -> impl Iterator<Item = &NodeFolder> {
-        peers.iter().filter_map(|peer| self.deployment.folder(*peer))
-    }
-
     fn site(&self, folder: &NodeFolder) -> Site {
         Site::find(&self.deployment.files, folder)
             .unwrap_or_else(|| Site::service(self.deployment.next.instance()))
@@ -220,11 +216,14 @@ impl Own<'_> {
         Some((format!("Restart your {}{when}.", kind.name()), commands.join("\n")))
     }
 
-    fn retire(&self, folder: &NodeFolder) -> Words {
-        let text = format!(
-            "Retire {}. This deletes its state and its secrets:",
-            self.deployment.names(folder.peer.as_slice())
-        );
-        (text, format!("zipnet deployment retire . {}", word(Path::new(&folder.name))))
+    /// A step for each of these nodes whose folder is here.
+    fn retire(&self, peers: &[PeerId]) -> Vec<Words> {
+        let folders = self.deployment.folders_of(peers);
+        let local = Vec::from_iter(folders.iter().filter_map(|folder| folder.peer));
+        let step = |(folder, name): (&NodeFolder, String)| {
+            let text = format!("Retire {name}. This deletes its state and its secrets:");
+            (text, format!("zipnet deployment retire . {}", word(Path::new(&folder.name))))
+        };
+        folders.into_iter().zip(self.deployment.labels(&local)).map(step).collect()
     }
 }
