@@ -1,5 +1,6 @@
 //! What a command prints: its changes, what needs attention, and the steps that remain.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -25,15 +26,36 @@ pub(crate) struct Report {
     pub(crate) equivalent: Option<String>,
 }
 
+/// Texts in the order of their arrival, each with the names that it concerns.
 #[derive(Default)]
-struct Grouped(Vec<(String, Vec<String>)>);
+struct Grouped {
+    entries: Vec<(String, Vec<String>)>,
+    /// The first entry with each text. Every member can have a text of its own.
+    positions: BTreeMap<String, usize>,
+}
 
 impl Grouped {
     fn add(&mut self, name: &str, text: String) {
-        match self.0.iter_mut().find(|(known, _)| *known == text) {
-            Some((_, names)) => names.push(name.to_owned()),
-            None => self.0.push((text, vec![name.to_owned()])),
+        match self.positions.get(&text) {
+            Some(&position) => self.entries[position].1.push(name.to_owned()),
+            None => self.push(text, vec![name.to_owned()]),
         }
+    }
+
+    /// The other's entries stay separate, even if their texts are here already.
+    fn append(&mut self, other: Self) {
+        for (text, names) in other.entries {
+            self.push(text, names);
+        }
+    }
+
+    fn push(&mut self, text: String, names: Vec<String>) {
+        self.positions.entry(text.clone()).or_insert(self.entries.len());
+        self.entries.push((text, names));
+    }
+
+    const fn is_empty(&self) -> bool {
+        self.entries.is_empty()
     }
 }
 
@@ -69,26 +91,26 @@ impl Report {
     }
 
     pub(crate) fn append(&mut self, other: Self) {
-        self.changes.0.extend(other.changes.0);
-        self.differences.0.extend(other.differences.0);
-        self.notes.0.extend(other.notes.0);
+        self.changes.append(other.changes);
+        self.differences.append(other.differences);
+        self.notes.append(other.notes);
     }
 
     pub(crate) const fn has_changes(&self) -> bool {
-        !self.changes.0.is_empty()
+        !self.changes.is_empty()
     }
 
     /// Whether it has at most notes.
     pub(crate) const fn is_settled(&self) -> bool {
-        !self.has_changes() && self.differences.0.is_empty() && !self.has_steps()
+        !self.has_changes() && self.differences.is_empty() && !self.has_steps()
     }
 
     /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
-        let is_done = self.is_settled() && !self.has_open_peers && self.notes.0.is_empty();
+        let is_done = self.is_settled() && !self.has_open_peers && self.notes.is_empty();
         let unchanged = if is_done { "Nothing needs to change." } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
-        for (heading, Grouped(entries)) in [
+        for (heading, Grouped { entries, .. }) in [
             (
                 &*format!("{} in {}:", if is_dry { "Would change" } else { "Changed" }, quoted(root)),
                 &self.changes,
