@@ -78,11 +78,14 @@ pub(crate) fn edits(
     if !next.of_kind(Kind::Server).all(|server| active(folders).any(|it| it.peer == Some(server.peer))) {
         return Ok(());
     }
+    let pending = pending(folders);
     for kind in [Kind::Aggregator, Kind::Relay, Kind::Client] {
         let Some(Listed { by_all, .. }) = Listed::new(folders, kind) else { continue };
         for peer in by_all.into_iter().filter(|peer| applied.kind_of(*peer).is_none()) {
             next.include(described(folders, kind, peer))?;
-            next.pending.extend(pending(folders).take(&peer).filter(|peer| next.members.contains(peer)));
+            if pending.contains(&peer) && next.members.contains(&peer) {
+                next.pending.insert(peer);
+            }
         }
     }
     for shared in SHARED.iter().filter(|it| !is_optional(it.variable)) {
