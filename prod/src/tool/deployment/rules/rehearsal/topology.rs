@@ -1,6 +1,6 @@
 //! The simulated nodes. A scenario numbers them by role, and each operator's servers must be consecutive.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use zipnet_core::types::id::PeerId;
@@ -23,6 +23,8 @@ const FIRST_VOTERS_DEFAULT: usize = 3;
 pub(super) struct Topology {
     /// Those of both descriptions, in the order of [`Kind::ALL`].
     pub(super) nodes: Vec<Simulated>,
+    /// The first position of each peer in `nodes`.
+    positions: BTreeMap<PeerId, usize>,
     /// The operators that have servers at the beginning, with those servers.
     pub(super) operators: Vec<(PeerId, Vec<PeerId>)>,
     /// The operators that the change adds, with their only server.
@@ -106,6 +108,9 @@ impl Topology {
     fn push(&mut self, kind: Kind, peer: Option<PeerId>, label: String) {
         let previous = self.nodes.last().filter(|node| node.kind.role() == kind.role());
         let number = previous.map_or(1, |node| node.number + 1);
+        if let Some(peer) = peer {
+            self.positions.entry(peer).or_insert(self.nodes.len());
+        }
         self.nodes.push(Simulated { kind, number, peer, label, is_late: false });
     }
 
@@ -115,7 +120,8 @@ impl Topology {
 
     /// Those of these peers that are simulated, in the same order.
     pub(super) fn find(&self, peers: impl IntoIterator<Item = PeerId>) -> Vec<&Simulated> {
-        peers.into_iter().filter_map(|peer| self.nodes.iter().find(|node| node.peer == Some(peer))).collect()
+        let positions = peers.into_iter().filter_map(|peer| self.positions.get(&peer));
+        positions.map(|position| &self.nodes[*position]).collect()
     }
 
     /// The server by which steps name an operator.
