@@ -210,15 +210,26 @@ fn envelope() -> Pair {
     }
 }
 
-/// A partial as a server makes it: with cached pair keys, and including digests and signature.
-fn job() -> Pair {
-    let (mut keyring, bundle) = keyring("a server", Role::Server);
+/// Clients in no particular order.
+fn shuffled_clients() -> Vec<PadParty> {
     let seed = |number: usize| *blake3::hash(&number.to_le_bytes()).as_bytes();
     let client = |number: usize| PadParty {
         peer: PeerId(seed(number)),
         round_key: RoundSecret::from_seed(&seed(number)).public(),
     };
-    let clients: Vec<_> = (0..CLIENTS).map(client).collect();
+    (0..CLIENTS).map(client).collect()
+}
+
+/// Clients in the registry's order, in which a server passes them to its keyring.
+fn sorted_clients() -> Vec<PadParty> {
+    let mut clients = shuffled_clients();
+    clients.sort_unstable();
+    clients
+}
+
+/// A partial as a server makes it: with cached pair keys, and including digests and signature.
+fn job(name: &'static str, clients: Vec<PadParty>) -> Pair {
+    let (mut keyring, bundle) = keyring("a server", Role::Server);
     let header = header(vec![RosterServer::from(&bundle)]);
     let (key_epoch, clients) = (bundle.epoch, clients.into());
     let job = Job::MakePartial {
@@ -230,7 +241,7 @@ fn job() -> Pair {
     };
     let (target, reference) = pads();
     Pair {
-        name: "partial as a job of the keyring, per client",
+        name,
         per_call: CLIENTS as u32,
         even: false,
         target,
@@ -401,11 +412,12 @@ fn agreement() -> Pair {
     }
 }
 
-fn all() -> [Pair; 12] {
+fn all() -> [Pair; 13] {
     let large = RoundParams::new(4, 256 << 10, 16).expect("the parameters are good");
     [
         partial(),
-        job(),
+        job("partial as a job of the keyring, per client", sorted_clients()),
+        job("partial as a job with unsorted clients, per client", shuffled_clients()),
         finish(),
         tree(),
         client(),
