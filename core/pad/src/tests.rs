@@ -1,9 +1,10 @@
 //! Compares every kernel that this processor supports with the `aes` and `ctr` crates. `.ci/pad` runs these tests on
-//! emulated processors.
+//! emulated processors. None of those has AVX-512, so `model-512` runs the same loop with four blocks per register.
 
 extern crate std;
 
 use std::boxed::Box;
+use std::slice::from_ref;
 use std::vec;
 use std::vec::Vec;
 
@@ -18,16 +19,23 @@ const KEY: [u8; 16] = 0x2b7e_1516_28ae_d2a6_abf7_1588_09cf_4f3c_u128.to_be_bytes
 type Xor = Box<dyn Fn(&[u8; 16], &mut [u8])>;
 
 fn kernels() -> Vec<(&'static str, Xor)> {
+    let portable = |key: &[u8; 16], vector: &mut [u8]| crate::portable(from_ref(key), vector, &mut |_| {});
     let always: [(_, Xor); 2] =
-        [("chosen", Box::new(crate::xor_key_stream)), ("portable", Box::new(crate::portable))];
+        [("chosen", Box::new(crate::xor_key_stream)), ("portable", Box::new(portable))];
     let kernels = always.into_iter();
     #[cfg(target_arch = "x86_64")]
     let kernels = {
         use crate::x86::Kernel;
-        let detected = [("aes-ni", Kernel::aes_ni()), ("vaes", Kernel::vaes())];
+        let detected = [
+            ("aes-ni", Kernel::aes_ni()),
+            ("vaes-256", Kernel::vaes_256()),
+            ("vaes-512", Kernel::vaes_512()),
+            ("model-512", Kernel::model_512()),
+        ];
         kernels.chain(detected.into_iter().filter_map(|(name, kernel)| {
             let kernel = kernel?;
-            Some((name, Box::new(move |key: &[u8; 16], vector: &mut [u8]| kernel.xor(key, vector)) as Xor))
+            let xor = move |key: &[u8; 16], vector: &mut [u8]| kernel.xor(from_ref(key), vector, &mut |_| {});
+            Some((name, Box::new(xor) as Xor))
         }))
     };
     kernels.collect()
@@ -64,7 +72,7 @@ proptest! {
 
 #[test]
 fn every_length_up_to_a_stripe_and_a_batch_matches() {
-    let before = data((16 << 10) + 257);
+    let before = data((16 << 10) + 513);
     let mut expected = before.clone();
     oracle(&KEY, &mut expected);
     for (name, xor) in kernels() {
@@ -76,6 +84,21 @@ fn every_length_up_to_a_stripe_and_a_batch_matches() {
             assert!(found[..length] == expected[..length], "{name}: {length} bytes");
             assert!(found[length..] == before[length..], "{name}: wrote beyond {length} bytes");
         }
+    }
+}
+
+#[test]
+fn several_keys_are_applied_in_turn() {
+    let keys = [KEY, [1; 16], [2; 16]];
+    let mut vector = data(1000);
+    let expected = keys.map(|key| {
+        oracle(&key, &mut vector);
+        vector.clone()
+    });
+    for xor in [crate::xor_key_streams, crate::portable] {
+        let mut seen = Vec::new();
+        xor(&keys, &mut data(1000), &mut |vector| seen.push(vector.to_vec()));
+        assert_eq!(seen, expected);
     }
 }
 
@@ -107,15 +130,35 @@ fn the_zero_key_gives_the_published_blocks() {
     }
 }
 
-/// `PAD_KERNELS` lists the kernels that an emulated processor must have, so that none is skipped unnoticed.
+/// `PAD_KERNELS` lists the kernels that an emulated processor must have, so that none is skipped unnoticed. Without it,
+/// this reports each kernel that the other tests leave out.
 #[cfg(target_arch = "x86_64")]
 #[test]
 fn the_supported_kernels_are_detected() {
+    use std::io::Write as _;
     use std::is_x86_feature_detected as has;
-    let supported = [("aes-ni", has!("aes") && has!("ssse3")), ("vaes", has!("vaes") && has!("avx2"))];
-    let supported: Vec<_> = supported.into_iter().filter_map(|(name, has)| has.then_some(name)).collect();
-    let detected: Vec<_> = kernels().into_iter().skip(2).map(|(name, _)| name).collect();
-    assert_eq!(detected.join(","), std::env::var("PAD_KERNELS").unwrap_or_else(|_| supported.join(",")));
+
+    let names = kernels().into_iter().map(|(name, _)| name);
+    let detected: Vec<_> =
+        names.filter(|name| !matches!(*name, "chosen" | "portable" | "model-512")).collect();
+    if let Ok(expected) = std::env::var("PAD_KERNELS") {
+        return assert_eq!(detected.join(","), expected);
+    }
+
+    for (name, is_supported) in [
+        ("aes-ni", has!("aes") && has!("ssse3")),
+        ("vaes-256", has!("vaes") && has!("avx2")),
+        ("vaes-512", has!("vaes") && has!("avx512f") && has!("avx512bw")),
+    ] {
+        assert_eq!(detected.contains(&name), is_supported, "{name}");
+        if !is_supported {
+            // The harness would hide `eprintln!`, and may be in the middle of a line of its own.
+            let line = std::format!(
+                "\nleft out: the tests of the pad kernel {name}: this processor cannot run it\n"
+            );
+            std::io::stderr().write_all(line.as_bytes()).expect("a test can write to its standard error");
+        }
+    }
 }
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

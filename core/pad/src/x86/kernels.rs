@@ -1,4 +1,4 @@
-//! One counter-mode loop, compiled for 128-bit and 256-bit registers.
+//! One counter-mode loop, compiled for 128-bit, 256-bit and 512-bit registers.
 //!
 //! The loop shares the first two AES rounds between blocks, which is known as counter-mode caching. Within a stripe,
 //! counters differ only in byte 14, which numbers the page, and in byte 15, which numbers the block in its page. The
@@ -32,6 +32,16 @@ macro_rules! kernel {
         const BATCH: usize = LANES * WIDTH;
         /// Batches per page.
         const BATCHES: usize = PAGE / (LANES * BLOCKS);
+        /// The counter blocks from 0 to `BLOCKS - 1`.
+        const FIRST_COUNTERS: [u8; WIDTH] = {
+            let mut bytes = [0; WIDTH];
+            let mut block = 0;
+            while block < BLOCKS {
+                bytes[16 * block + 15] = block as u8;
+                block += 1;
+            }
+            bytes
+        };
 
         // Not inlined, so that the caller can wipe its stack frame.
         #[inline(never)]
@@ -46,7 +56,7 @@ macro_rules! kernel {
             xor_tail(&keys, (batches.len() * LANES * BLOCKS) as u128, tail);
         }
 
-        /// Derives the round keys from `keys[0]`. AESKEYGENASSIST is slower, and has no 256-bit form.
+        /// Derives the round keys from `keys[0]`. AESKEYGENASSIST is slower, and has no wider form.
         #[target_feature(enable = $features)]
         fn expand(keys: &mut [Register; 11]) {
             const WORDS: u128 = 0x1_0000_0001_0000_0001_0000_0001;
@@ -137,9 +147,6 @@ pub(super) mod aes_ni {
         _mm_xor_si128 as xor_bits,
     };
 
-    /// The counter block 0.
-    const FIRST_COUNTERS: [u8; 16] = [0; 16];
-
     fn splat(block: u128) -> Register {
         load(&block.to_le_bytes())
     }
@@ -147,18 +154,11 @@ pub(super) mod aes_ni {
     kernel!("aes,ssse3");
 }
 
-pub(super) mod vaes {
+pub(super) mod vaes_256 {
     use core::arch::x86_64::{
         __m256i as Register, _mm256_add_epi8 as add_bytes, _mm256_aesenc_epi128 as round,
         _mm256_aesenclast_epi128 as last_round, _mm256_set_epi64x, _mm256_shuffle_epi8 as shuffle,
         _mm256_slli_si256 as shift_bytes, _mm256_xor_si256 as xor_bits,
-    };
-
-    /// The counter blocks 0 and 1.
-    const FIRST_COUNTERS: [u8; 32] = {
-        let mut blocks = [0; 32];
-        blocks[31] = 1;
-        blocks
     };
 
     /// Copies a little-endian block into both halves of a register.
@@ -169,4 +169,61 @@ pub(super) mod vaes {
     }
 
     kernel!("vaes,avx2");
+}
+
+pub(super) mod vaes_512 {
+    use core::arch::x86_64::{
+        __m512i as Register, _mm512_add_epi8 as add_bytes, _mm512_aesenc_epi128 as round,
+        _mm512_aesenclast_epi128 as last_round, _mm512_bslli_epi128 as shift_bytes, _mm512_set4_epi64,
+        _mm512_shuffle_epi8 as shuffle, _mm512_xor_si512 as xor_bits,
+    };
+
+    /// Copies a little-endian block into all four quarters of a register.
+    #[target_feature(enable = "avx512f")]
+    fn splat(block: u128) -> Register {
+        let (high, low) = ((block >> 64) as i64, block as i64);
+        _mm512_set4_epi64(high, low, high, low)
+    }
+
+    kernel!("vaes,avx512f,avx512bw");
+}
+
+/// Models a 512-bit register as four of 128 bits, so that processors without AVX-512 test the loop at that width.
+#[cfg(test)]
+pub(super) mod model_512 {
+    use core::arch::x86_64::{
+        __m128i, _mm_add_epi8, _mm_aesenc_si128, _mm_aesenclast_si128, _mm_set_epi64x, _mm_shuffle_epi8,
+        _mm_slli_si128, _mm_xor_si128,
+    };
+
+    type Register = [__m128i; 4];
+
+    macro_rules! for_each_quarter {
+        ($($name:ident = $intrinsic:ident;)*) => {$(
+            #[target_feature(enable = "aes,ssse3")]
+            fn $name(left: Register, right: Register) -> Register {
+                core::array::from_fn(|quarter| $intrinsic(left[quarter], right[quarter]))
+            }
+        )*};
+    }
+
+    for_each_quarter! {
+        add_bytes = _mm_add_epi8;
+        round = _mm_aesenc_si128;
+        last_round = _mm_aesenclast_si128;
+        shuffle = _mm_shuffle_epi8;
+        xor_bits = _mm_xor_si128;
+    }
+
+    #[target_feature(enable = "sse2")]
+    fn shift_bytes<const BYTES: i32>(register: Register) -> Register {
+        register.map(|quarter| _mm_slli_si128::<BYTES>(quarter))
+    }
+
+    #[target_feature(enable = "sse2")]
+    fn splat(block: u128) -> Register {
+        [_mm_set_epi64x((block >> 64) as i64, block as i64); 4]
+    }
+
+    kernel!("aes,ssse3");
 }
