@@ -54,15 +54,29 @@ pub fn pad_key(pair: &PairKey, header: &Digest) -> Zeroizing<[u8; 16]> {
 }
 
 fn write_pad_key(pair: &PairKey, header: &Digest, key: &mut [u8; 16]) {
-    // Not inlined, so that the stack wipe reaches BLAKE3's copies of both keys. Wiping a `Hasher` would miss some of
-    // them, and takes longer than the hash.
+    write_pad_keys(&mut core::iter::once(pair), header, core::slice::from_mut(key));
+}
+
+/// Derives pad keys until `keys` is full or `pairs` ends, and returns their number.
+fn write_pad_keys(
+    pairs: &mut dyn Iterator<Item = &PairKey>,
+    header: &Digest,
+    keys: &mut [[u8; 16]],
+) -> usize {
+    // Not inlined, so that the stack wipe reaches BLAKE3's copies of both keys, and the hash. Wiping a `Hasher` would
+    // miss some of them, and takes longer than the hash.
     #[inline(never)]
     fn derive(pair: &PairKey, header: &Digest, key: &mut [u8; 16]) {
-        let hash = Zeroizing::new(blake3::keyed_hash(&pair.0, &header.0));
+        let hash = blake3::keyed_hash(&pair.0, &header.0);
         key.copy_from_slice(&hash.as_bytes()[..16]);
     }
-    derive(pair, header, key);
+    let mut count = 0_usize;
+    for (key, pair) in keys.iter_mut().zip(pairs) {
+        derive(pair, header, key);
+        count = count.saturating_add(1);
+    }
     zeroize_stack::<4096>();
+    count
 }
 
 /// XORs this pair's pad for the header with this digest into `acc`. A second call removes the pad again.
@@ -71,4 +85,25 @@ pub fn xor_pad(pair: &PairKey, header: &Digest, acc: &mut [u8]) {
     let mut key = Zeroizing::new([0; 16]);
     write_pad_key(pair, header, &mut key);
     zipnet_pad::xor_key_stream(&key, acc);
+}
+
+/// Like [`xor_pad`] for each pair in turn, but faster, because many pads share each wipe of the stack. `seen` is called
+/// with `acc` after each pad.
+pub fn xor_pads<'a>(
+    pairs: impl IntoIterator<Item = &'a PairKey>,
+    header: &Digest,
+    acc: &mut [u8],
+    mut seen: impl FnMut(&[u8]),
+) {
+    const BATCH: usize = 32;
+
+    let mut pairs = pairs.into_iter();
+    let mut keys = Zeroizing::new([[0; 16]; BATCH]);
+    loop {
+        let count = write_pad_keys(&mut pairs, header, &mut *keys);
+        zipnet_pad::xor_key_streams(&keys[..count], acc, &mut seen);
+        if count < BATCH {
+            return;
+        }
+    }
 }

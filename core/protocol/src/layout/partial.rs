@@ -4,7 +4,7 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use crate::crypto::pad::{PairKey, xor_pad};
+use crate::crypto::pad::{PairKey, xor_pads};
 use crate::layout::fold::xor_into;
 use crate::layout::params::RoundParams;
 use crate::types::id::Digest;
@@ -17,12 +17,19 @@ pub fn partial_body<'a>(
     pairs: impl IntoIterator<Item = &'a PairKey>,
     mut seen: impl FnMut(&[u8]),
 ) -> Vec<u8> {
-    let mut body = vec![0; params.vector_bytes()];
-    seen(&body);
-    for pair in pairs {
-        xor_pad(pair, header, &mut body);
-        seen(&body);
-    }
+    const CACHE_LINE: usize = 64;
+
+    // Pads are slower if a register straddles two cache lines, so the work is done in an aligned part of the buffer.
+    let length = params.vector_bytes();
+    let mut body = vec![0; length.saturating_add(CACHE_LINE)];
+    let start = body.as_ptr().align_offset(CACHE_LINE).min(CACHE_LINE);
+    let aligned = &mut body[start..][..length];
+
+    seen(aligned);
+    xor_pads(pairs, header, aligned, seen);
+
+    body.drain(..start);
+    body.truncate(length);
     body
 }
 

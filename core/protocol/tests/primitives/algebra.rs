@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use aes::cipher::{KeyIvInit, StreamCipher};
 use proptest::prelude::*;
 use zipnet_core::crypto::key::{PublicKey, RoundSecret};
-use zipnet_core::crypto::pad::{PadParty, PairKey, pad_key, pair_key, xor_pad};
+use zipnet_core::crypto::pad::{PadParty, PairKey, pad_key, pair_key, xor_pad, xor_pads};
 use zipnet_core::layout::fold::{Fold, WrongLength, xor_into};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::partial::{finalise, partial_body};
@@ -245,6 +245,24 @@ fn a_pad_leaves_no_key_on_the_stack() {
     assert!(leaks(&|| _ = black_box(&mut [*key; 8])), "the search misses a copy of the pad key");
     assert!(leaks(&|| std::mem::forget(black_box([pair.clone(), pair.clone()]))), "it misses the pair key");
     assert!(!leaks(&|| xor_pad(pair, &header, &mut [0; 64])));
+    assert!(!leaks(&|| xor_pads([pair; 40], &header, &mut [0; 64], |_| {})));
+}
+
+#[test]
+fn batched_pads_equal_single_ones() {
+    let (keys, header) = (Keys::new(70, 1), Digest([3; 32]));
+    let mut acc = [0; 100];
+    let mut expected = Vec::new();
+    for pair in &keys.servers[0] {
+        xor_pad(pair, &header, &mut acc);
+        expected.push(acc.to_vec());
+    }
+
+    for count in 0..=70 {
+        let mut seen = Vec::new();
+        xor_pads(&keys.servers[0][..count], &header, &mut [0; 100], |acc| seen.push(acc.to_vec()));
+        assert_eq!(seen, expected[..count]);
+    }
 }
 
 #[test]
