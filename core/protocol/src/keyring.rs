@@ -4,6 +4,7 @@
 //! [`Done`] returns to the machine as an input. The keyring also enforces a server's promises, on which anonymity
 //! depends: see [`Keyring::perform`] and section 10 of `docs/protocol.md`.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -11,7 +12,7 @@ use core::marker::PhantomData;
 
 use zeroize::Zeroizing;
 
-use self::pairs::Pairs;
+use self::pairs::{Lookup, Pairs};
 use crate::checks::{Check, Checks, Mixed, Mixture, Strict};
 use crate::crypto::key::{Identity, NodeSecret, PublicKey, RoundSecret, Signature};
 use crate::crypto::pad::{PadParty, PairKey, pair_key};
@@ -533,24 +534,26 @@ impl<C: Checks> Keyring<C> {
         let own = end(&self.checks, PadParty { peer: me, round_key: round.public });
         let common =
             Arc::new(Common { secret: round.secret.clone(), public: round.public, own, group, mixing });
-        let ends = clients.iter().map(|client| end(&self.checks, *client));
-        let known = match registry {
-            Some(registry) => round.pairs.known(group, ends, registry),
-            None => round.pairs.unknown(group, ends),
+
+        let ends: Cow<'_, [PadParty]> = if self.checks.enforce(Check::PadEnds) {
+            Cow::Borrowed(clients)
+        } else {
+            clients.iter().map(|client| end(&self.checks, *client)).collect()
+        };
+        let mut lookups = match registry {
+            Some(registry) => round.pairs.known(group, &ends, threads, registry),
+            None => round.pairs.unknown(group, &ends, threads),
         };
         if C::OBSERVES && mixing.is_some() && self.checks.enforce(Check::PadEnds) {
-            round.pairs.check_state_of_lookup(&known);
+            round.pairs.check_state_of_lookup(&ends, &lookups);
         }
-        let share = known.len().div_ceil(threads.max(1)).max(SHARE_MIN);
-        let checks = PhantomData::<C>;
-        let mut known = known.into_iter().peekable();
-        let mut shares = Vec::new();
+
         // Without clients there is still one share, which yields the all-zero partial.
-        while known.peek().is_some() || shares.is_empty() {
-            let ends = known.by_ref().take(share).collect();
-            shares.push(Share { checks, common: Arc::clone(&common), ends });
+        if lookups.is_empty() {
+            lookups.push(Lookup::default());
         }
-        Some(shares)
+        let share = |lookup| Share { checks: PhantomData, common: Arc::clone(&common), lookup };
+        Some(lookups.into_iter().map(share).collect())
     }
 
     /// Caches the pair keys that the shares derived, and returns each share's XOR of pads. `None` if any share has
@@ -630,8 +633,7 @@ pub enum Begun<C> {
 pub struct Share<C> {
     checks: PhantomData<C>,
     common: Arc<Common>,
-    /// The clients, each with its pair key if that is cached.
-    ends: Vec<(PadParty, Option<PairKey>)>,
+    lookup: Lookup,
 }
 
 /// The inputs that all shares of a job have in common.
@@ -661,29 +663,28 @@ impl<C: Checks> Share<C> {
     /// The number of clients without a cached pair key. Each needs a key agreement, which costs about twenty pads.
     #[must_use]
     pub fn missing(&self) -> usize {
-        self.ends.iter().filter(|(_, pair)| pair.is_none()).count()
+        self.lookup.missing.len()
     }
 
     /// Derives the missing pair keys and, for a partial, XORs the clients' pads.
     #[must_use]
     pub fn work(self) -> Worked {
-        let Self { common, ends, .. } = self;
+        let Self { common, lookup: Lookup { mut keys, missing }, .. } = self;
         let Common { secret, own, group, mixing, .. } = &*common;
-        let (mut pairs, mut fresh, mut complete) = (Vec::with_capacity(ends.len()), Vec::new(), true);
-        for (client, pair) in ends {
-            if let Some(pair) = pair {
-                pairs.push(pair);
-            } else if let Some(shared) = secret.agree(&client.round_key) {
-                let pair = pair_key(&shared, &client, own, group);
-                fresh.push((client, pair.clone()));
-                pairs.push(pair);
-            } else {
-                complete = false;
+
+        let mut fresh = Vec::with_capacity(missing.len());
+        let gaps = keys.iter_mut().filter(|key| key.is_none());
+        for (client, gap) in missing.iter().zip(gaps) {
+            if let Some(shared) = secret.agree(&client.round_key) {
+                let pair = gap.insert(pair_key(&shared, client, own, group));
+                fresh.push((*client, pair.clone()));
             }
         }
-        let mix = mixing.filter(|_| complete).map(|(params, header)| {
+
+        let is_complete = fresh.len() == missing.len();
+        let mix = mixing.filter(|_| is_complete).map(|(params, header)| {
             let mut heads = Heads::default();
-            let body = partial_body(&params, &header, &pairs, |body| heads.note::<C>(body));
+            let body = partial_body(&params, &header, keys.iter().flatten(), |body| heads.note::<C>(body));
             (body, heads.pads())
         });
         Worked { common, fresh, mix }

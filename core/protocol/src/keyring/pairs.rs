@@ -3,6 +3,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use super::SHARE_MIN;
 use crate::crypto::key::RoundSecret;
 use crate::crypto::pad::{PadParty, PairKey};
 use crate::types::id::GroupId;
@@ -20,6 +21,33 @@ pub(super) struct Pairs {
     group: GroupId,
     keys: BTreeMap<PadParty, (PairKey, u64)>,
     job: u64,
+    /// No key was last used before this job, so most jobs need not search for stale keys.
+    oldest_use: u64,
+}
+
+/// The cached pair keys of some parties. They are used in place, because moving them out would leave copies in freed
+/// memory.
+#[derive(Debug, Default)]
+pub(super) struct Lookup {
+    /// Each party's pair key, if it is cached.
+    pub(super) keys: Vec<Option<PairKey>>,
+    /// The parties without one, in the same order.
+    pub(super) missing: Vec<PadParty>,
+}
+
+impl Lookup {
+    fn of(parties: &[PadParty], mut find: impl FnMut(&PadParty) -> Option<PairKey>) -> Self {
+        let mut keys = Vec::with_capacity(parties.len());
+        let mut missing = Vec::new();
+        for party in parties {
+            let key = find(party);
+            if key.is_none() {
+                missing.push(*party);
+            }
+            keys.push(key);
+        }
+        Self { keys, missing }
+    }
 }
 
 impl Pairs {
@@ -36,62 +64,78 @@ impl Pairs {
     /// Wipes the stale entries. One that `is_needed` starts to age again.
     fn wipe(&mut self, is_needed: impl Fn(&PadParty) -> bool) {
         let job = self.job;
+        if job.saturating_sub(self.oldest_use) < KEEP_ROUNDS {
+            return;
+        }
+
+        let mut oldest_use = job;
         self.keys.retain(|end, (_, used)| {
-            if job.saturating_sub(*used) >= KEEP_ROUNDS && is_needed(end) {
+            if job.saturating_sub(*used) >= KEEP_ROUNDS {
+                if !is_needed(end) {
+                    return false;
+                }
                 *used = job.saturating_sub(1);
             }
-            job.saturating_sub(*used) < KEEP_ROUNDS
+            oldest_use = oldest_use.min(*used);
+            true
         });
+        self.oldest_use = oldest_use;
     }
 
     pub(super) fn has(&self, end: &PadParty) -> bool {
         self.keys.contains_key(end)
     }
 
-    /// The parties without a cached pair key, in the form of [`Self::known`].
-    pub(super) fn unknown(
-        &mut self,
-        group: GroupId,
-        ends: impl Iterator<Item = PadParty>,
-    ) -> Vec<(PadParty, Option<PairKey>)> {
+    /// The parties without a cached pair key, in at most `threads` lookups.
+    pub(super) fn unknown(&mut self, group: GroupId, ends: &[PadParty], threads: usize) -> Vec<Lookup> {
         self.turn(group, false);
-        ends.filter(|end| !self.has(end)).map(|end| (end, None)).collect()
+        let unknown: Vec<_> = ends.iter().copied().filter(|end| !self.has(end)).collect();
+        split(&unknown, threads).map(|ends| Lookup::of(ends, |_| None)).collect()
     }
 
-    /// Looks up each party's cached pair key for a partial over this registry, then wipes the stale entries. Sorted input
-    /// takes a single pass.
+    /// Looks up each party's cached pair key for a partial over this registry, in at most `threads` lookups, then wipes
+    /// the stale entries. Sorted input takes a single pass.
     pub(super) fn known(
         &mut self,
         group: GroupId,
-        ends: impl Iterator<Item = PadParty>,
+        ends: &[PadParty],
+        threads: usize,
         registry: &ClientRegistry,
-    ) -> Vec<(PadParty, Option<PairKey>)> {
+    ) -> Vec<Lookup> {
         self.turn(group, true);
         let job = self.job;
         let take = |(pair, used): &mut (PairKey, u64)| {
             *used = job;
             pair.clone()
         };
-        let ends: Vec<PadParty> = ends.collect();
-        let pairs: Vec<Option<PairKey>> = if ends.is_sorted() {
+
+        let parts = split(ends, threads);
+        let lookups = if ends.is_sorted() {
             let mut keys = self.keys.iter_mut().peekable();
-            let find = |end| {
-                while keys.next_if(|(key, _)| *key < end).is_some() {}
-                keys.next_if(|(key, _)| *key == end).map(|(_, kept)| take(kept))
+            let mut find = |end: &PadParty| {
+                loop {
+                    // Equality is tested first, because it is cheaper and the usual case.
+                    if let Some((_, kept)) = keys.next_if(|(key, _)| *key == end) {
+                        return Some(take(kept));
+                    }
+                    keys.next_if(|(key, _)| *key < end)?;
+                }
             };
-            ends.iter().map(find).collect()
+            parts.map(|ends| Lookup::of(ends, &mut find)).collect()
         } else {
-            ends.iter().map(|end| self.keys.get_mut(end).map(take)).collect()
+            parts.map(|ends| Lookup::of(ends, |end| self.keys.get_mut(end).map(take))).collect()
         };
+
         self.wipe(|end| registry.get(&end.peer).is_some_and(|it| it.round_key == end.round_key));
-        ends.into_iter().zip(pairs).collect()
+        lookups
     }
 
     /// Asserts that a job has found every cached key that it needs, and that only those count as used.
-    pub(super) fn check_state_of_lookup(&self, known: &[(PadParty, Option<PairKey>)]) {
-        let mut missed = known.iter().filter(|(_, pair)| pair.is_none());
-        assert!(missed.all(|(end, _)| !self.keys.contains_key(end)), "a cached pair key is derived again");
-        self.check_state(known.iter().filter(|(_, pair)| pair.is_some()).map(|(end, _)| *end));
+    pub(super) fn check_state_of_lookup(&self, ends: &[PadParty], lookups: &[Lookup]) {
+        let mut missed = lookups.iter().flat_map(|lookup| &lookup.missing);
+        assert!(missed.all(|end| !self.keys.contains_key(end)), "a cached pair key is derived again");
+        let keys = lookups.iter().flat_map(|lookup| &lookup.keys);
+        self.check_state(ends.iter().zip(keys).filter(|(_, key)| key.is_some()).map(|(end, _)| *end));
     }
 
     /// Asserts that the last job has used the keys of exactly these parties, and that no stale key is left.
@@ -145,6 +189,11 @@ impl Pairs {
     }
 }
 
+/// Splits the parties of a job among at most `threads` shares.
+fn split(ends: &[PadParty], threads: usize) -> impl Iterator<Item = &[PadParty]> {
+    ends.chunks(ends.len().div_ceil(threads.max(1)).max(SHARE_MIN))
+}
+
 #[cfg(test)]
 mod tests {
     use core::cell::Cell;
@@ -183,8 +232,8 @@ mod tests {
         let mut pairs = Pairs::default();
         pairs.add(group, parties.map(|it| (it, pair_key(&[7; 32], &it, &it, &group))).into());
         for partials in 1..=40 {
-            assert!(pairs.unknown(group, [absent].into_iter()).is_empty());
-            pairs.known(group, [].into_iter(), &registry);
+            assert!(pairs.unknown(group, &[absent], 1).is_empty());
+            pairs.known(group, &[], 1, &registry);
             assert_eq!(parties.map(|it| pairs.has(&it)), [true, partials < 16, partials < 16], "{partials}");
         }
     }
