@@ -147,7 +147,8 @@ finish() {
 # Fails if the stage has left out a check that it may not, or has exceeded its events.
 check_log() {
   local log=$logs/$1.txt limit=${events_max[$1]:-} events
-  if has_left_out "$log" && ! may_leave_out "$1"; then
+  # No privilege gives a processor the instructions of a pad kernel.
+  if has_left_out <(grep --invert-match "pad kernel ${MAY_LACK_KERNEL:-none}:" "$log") && ! may_leave_out "$1"; then
     echo "error: a check was left out, and MAY_LEAVE_OUT does not name \`$1\`"
     return 1
   fi

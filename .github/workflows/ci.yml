@@ -33,6 +33,9 @@ jobs:
         with:
           init-shell: none
       - run: .ci/run --strict
+        env:
+          # Only some runners have AVX-512.
+          MAY_LACK_KERNEL: vaes-512
       - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:

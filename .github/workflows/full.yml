@@ -24,6 +24,8 @@ jobs:
       CHECK_ADVISORIES: "1"
       # The next job has this stage.
       MAY_LEAVE_OUT: containers
+      # Only some runners have AVX-512.
+      MAY_LACK_KERNEL: vaes-512
     steps:
       - uses: actions/checkout@v7
         with:
