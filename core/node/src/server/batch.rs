@@ -20,18 +20,20 @@ const HOLD_MAX: Duration = Duration::from_millis(800);
 
 const _: () = assert!(HOLD_MAX.as_millis() < RESEND.as_millis(), "the leader does not resend what it holds");
 
-/// A phase of a round, with the digest of its header or record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A phase of a round. The signatures of a record overlap with those of the next header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    HeaderSignatures(Digest),
-    Partials(Digest),
-    RecordSignatures(Digest),
+    HeaderSignatures,
+    Partials,
+    RecordSignatures,
 }
 
 /// One server's part in a phase that the log has not completed.
 #[derive(Debug)]
 pub(super) struct Share {
     phase: Phase,
+    /// The digest of the phase's header or record.
+    subject: Digest,
     server: PeerId,
     /// The servers whose commands the log lacks, including `server`.
     awaited: Vec<PeerId>,
@@ -45,35 +47,34 @@ impl Share {
             let (reached, awaited) = committee.open().filter(|open| open.digest == header)?.awaited();
             (reached == state).then_some(awaited)
         };
-        let (phase, server, awaited) = match command {
+        let (phase, subject, server, awaited) = match command {
             Command::SignHeader(it) => {
-                (Phase::HeaderSignatures(it.header), it.server, open_round(it.header, Abandonment::Unsigned)?)
+                (Phase::HeaderSignatures, it.header, it.server, open_round(it.header, Abandonment::Unsigned)?)
             }
             Command::SubmitPartial(it) => {
-                (Phase::Partials(it.header), it.server, open_round(it.header, Abandonment::MissingPartial)?)
+                (Phase::Partials, it.header, it.server, open_round(it.header, Abandonment::MissingPartial)?)
             }
             Command::SignRecord(it) => {
                 let kept = committee.records().back().filter(|kept| kept.digest == it.record)?;
                 let unsigned =
                     kept.record.servers.iter().copied().filter(|server| !kept.is_signed_by(server));
-                (Phase::RecordSignatures(it.record), it.server, unsigned.collect())
+                (Phase::RecordSignatures, it.record, it.server, unsigned.collect())
             }
             _ => return None,
         };
-        awaited.contains(&server).then_some(Self { phase, server, awaited })
+        awaited.contains(&server).then_some(Self { phase, subject, server, awaited })
     }
 }
 
-/// The commands that a leader holds, and those of the current phase that it has seen.
+/// The commands that a leader holds, and those that it has seen in the latest instance of each phase.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
-    /// At most one command of each server of a roster.
+    /// At most one command of each server of a roster in each phase.
     held: Vec<Vec<u8>>,
     /// When the held commands are released, even if some are missing.
     due: Option<Time>,
-    phase: Option<Phase>,
-    /// The hash of each server's first command in that phase.
-    seen: BTreeMap<PeerId, blake3::Hash>,
+    /// Each phase's subject, and the hash of each server's first command in it.
+    seen: BTreeMap<Phase, (Digest, BTreeMap<PeerId, blake3::Hash>)>,
 }
 
 impl Batch {
@@ -89,21 +90,26 @@ impl Batch {
         share: Option<Share>,
         has_backlog: impl FnOnce() -> bool,
     ) -> Vec<Vec<u8>> {
-        let Some(Share { phase, server, awaited }) = share else { return self.release_with(command) };
+        let Some(Share { phase, subject, server, awaited }) = share else {
+            return self.release_with(command);
+        };
         let mut released = Vec::new();
-        if self.phase.replace(phase) != Some(phase) {
-            self.seen.clear();
+        if self.seen.get(&phase).is_some_and(|(earlier, _)| *earlier != subject) {
+            self.seen.remove(&phase);
             released = self.release();
         }
+
+        let (_, seen) = self.seen.entry(phase).or_insert_with(|| (subject, BTreeMap::new()));
         let hash = blake3::hash(&command);
-        match self.seen.get(&server) {
+        match seen.get(&server) {
             Some(first) if *first == hash && (self.held.contains(&command) || has_backlog()) => {}
             Some(_) => released.extend(self.release_with(command)),
             None => {
-                self.seen.insert(server, hash);
+                seen.insert(server, hash);
+                let is_complete = awaited.iter().all(|server| seen.contains_key(server));
                 self.held.push(command);
                 self.due.get_or_insert(now.after(HOLD_MIN.saturating_add(round_trip).min(HOLD_MAX)));
-                if awaited.iter().all(|server| self.seen.contains_key(server)) {
+                if is_complete {
                     released.extend(self.release());
                 }
             }
@@ -134,19 +140,13 @@ impl Batch {
             "the batch deadline {:?} is out of range at {now:?}",
             self.due
         );
+        let seen: usize = self.seen.values().map(|(_, seen)| seen.len()).sum();
         assert!(
-            self.held.len() <= self.seen.len(),
-            "the batch holds {} commands, but would recognize duplicates of only {}",
-            self.held.len(),
-            self.seen.len()
+            self.held.len() <= seen,
+            "the batch holds {} commands, but would recognize duplicates of only {seen}",
+            self.held.len()
         );
-        assert_eq!(
-            self.phase.is_some(),
-            !self.seen.is_empty(),
-            "the batch's phase does not match its {} remembered commands",
-            self.seen.len()
-        );
-        assert!(!follows || self.phase.is_none(), "a follower holds a batch of commands");
+        assert!(!follows || self.seen.is_empty(), "a follower holds a batch of commands");
     }
 
     fn release_with(&mut self, command: Vec<u8>) -> Vec<Vec<u8>> {
@@ -165,7 +165,8 @@ mod tests {
     /// Adds the partial of one of three servers.
     fn add(batch: &mut Batch, server: u8, command: u8, has_backlog: bool) -> Vec<Vec<u8>> {
         let awaited = (1..=3).map(peer).collect();
-        let share = Share { phase: Phase::Partials(Digest::default()), server: peer(server), awaited };
+        let share =
+            Share { phase: Phase::Partials, subject: Digest::default(), server: peer(server), awaited };
         batch.add(Time(u64::from(server)), Duration::ZERO, vec![command], Some(share), || has_backlog)
     }
 
@@ -192,10 +193,25 @@ mod tests {
     fn the_wait_follows_the_round_trip_up_to_a_limit() {
         for (round_trip, wait) in [(0, 200), (300, 500), (60_000, 800)] {
             let (mut batch, awaited) = (Batch::default(), vec![peer(1), peer(2)]);
-            let share = Share { phase: Phase::Partials(Digest::default()), server: peer(1), awaited };
+            let share =
+                Share { phase: Phase::Partials, subject: Digest::default(), server: peer(1), awaited };
             batch.add(Time(0), Duration::from_millis(round_trip), vec![1], Some(share), || false);
             assert_eq!(batch.deadline(), Time(0).after(Duration::from_millis(wait)));
         }
+    }
+
+    #[test]
+    fn overlapping_phases_do_not_wait_for_commands_that_were_released() {
+        let mut batch = Batch::default();
+        let mut add = |phase, server: u8, command| {
+            let awaited = vec![peer(1), peer(2)];
+            let share = Share { phase, subject: Digest::default(), server: peer(server), awaited };
+            batch.add(Time(0), Duration::ZERO, vec![command], Some(share), || true)
+        };
+        assert_eq!(add(Phase::RecordSignatures, 1, 10), NOTHING);
+        assert_eq!(add(Phase::HeaderSignatures, 1, 11), NOTHING);
+        assert_eq!(add(Phase::RecordSignatures, 2, 20), [[10], [11], [20]]);
+        assert_eq!(add(Phase::HeaderSignatures, 2, 21), [[21]]);
     }
 
     #[test]

@@ -139,5 +139,6 @@ fn permille(share: &Share) -> u32 {
 }
 
 fn quantiles(latency: &Latency) -> Quantiles {
-    Quantiles::new(latency.median.get().duration(), latency.p99.get().duration())
+    let (median, p99) = (latency.median.get().duration(), latency.p99.get().duration());
+    if median == p99 { Quantiles::constant(median) } else { Quantiles::new(median, p99) }
 }
