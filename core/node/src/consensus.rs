@@ -265,6 +265,14 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
         self.0.rpc.replications()
     }
 
+    /// Reports a new link to a peer, so that a leader replicates to it without waiting for its backoff.
+    pub(crate) fn linked(&self, peer: RaftId) {
+        if self.is_leader() {
+            let raft = self.0.raft.clone();
+            drop(W::Runtime::spawn(async move { raft.trigger().reset_backoff([NodeId(peer)]).await.ok() }));
+        }
+    }
+
     /// Reports that the link to a peer has closed, which fails all pending requests to it.
     pub fn parted(&self, peer: RaftId) {
         self.0.rpc.disconnected(peer);

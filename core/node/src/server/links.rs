@@ -212,6 +212,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             self.raft.process_ended(leader);
         }
         lock(&self.routes.0).insert(id, entry.connection.clone());
+        self.raft.linked(id);
         let standing = lock(&self.member).server.committee().servers().get(&peer).map(|it| it.standing);
         let after_farewell = standing == Some(AnnouncedState::Leaving);
         let server = LinkedServer {
