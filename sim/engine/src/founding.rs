@@ -6,6 +6,7 @@ use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Schema;
 use zipnet_scenarios_format::words::Concern;
 
+use crate::cluster::Cluster;
 use crate::failure::StepResult;
 use crate::run::Run;
 use crate::selectors::pick;
@@ -13,6 +14,9 @@ use crate::site::Site;
 
 /// The steps begin after this time even without a round, because a topology may be unable to finalize one.
 const FIRST_ROUND_WITHIN: Duration = Duration::from_secs(120);
+
+/// A server that takes longer to see that round is probably not in the log.
+const FOLLOWERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Lets the seed choose the server that starts each log, and so is the first leader.
 pub(crate) fn draw_leaders<S: Site>(run: &mut Run<'_, S>) {
@@ -40,6 +44,16 @@ pub(crate) async fn await_first_rounds<S: Site>(run: &mut Run<'_, S>) -> StepRes
         while is_running && !run.cluster.has_had_round(home) && run.now() < deadline {
             run.wait_briefly().await?;
         }
+
+        // The followers finalize that round a little later, and are not ready before.
+        let deadline = deadline.min(run.now().after(FOLLOWERS_WITHIN));
+        while is_running && has_late_server(&run.cluster, home) && run.now() < deadline {
+            run.wait_briefly().await?;
+        }
     }
     Ok(())
+}
+
+fn has_late_server<S: Site>(cluster: &Cluster<S>, home: usize) -> bool {
+    cluster.running_servers(home).into_iter().any(|server| !cluster.node(server).has_finished_a_round())
 }

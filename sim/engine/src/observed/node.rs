@@ -110,6 +110,10 @@ impl ObservedNode {
         self.is_byzantine
     }
 
+    pub(crate) const fn has_finished_a_round(&self) -> bool {
+        self.longest_round.is_some()
+    }
+
     /// Whether the committee may refuse the node, because it announced its retirement or is Byzantine.
     pub(crate) const fn may_be_retired(&self) -> bool {
         self.had_retired || self.is_byzantine
