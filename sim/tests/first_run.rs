@@ -159,7 +159,7 @@ Summary \[.{6}\] 1 scenario: 1 passed
  {17}5 runs: 5 passed
  {17}\d+ events in all
  {17}\S+ simulated, \S+ of CPU time
- {17}longest pause between rounds: \S+ s, after step \S+ \(seed \d\)
+ {17}longest pause between rounds: \S+ s, after step \S+ \(seed\s+\d\)
  {17}smallest anonymity set: \d+ clients?
  {17}every expectation held
 5 passed, 0 failed

@@ -621,8 +621,13 @@ fn a_node_that_is_too_busy_for_a_snapshot_says_so() {
         let request = snapshot(vote, at(5, 50), members(&[1, 2]), &[vec![1]]);
         drop(group.take_heard(1));
 
-        assert_eq!(send(&node, 1, request.clone()), Ok(()));
-        assert_eq!(send(&node, 1, request), Err(Refusal::Busy));
+        {
+            // The first cannot be installed while the state machine is locked.
+            let journal = group.member(2).journal;
+            let _locked = lock(&journal);
+            assert_eq!(send(&node, 1, request.clone()), Ok(()));
+            assert_eq!(send(&node, 1, request), Err(Refusal::Busy));
+        }
 
         assert_eq!(eventually_heard(&group, 1, 2).await, [Reply::Failed, Reply::SnapshotInstalled(vote)]);
     });
