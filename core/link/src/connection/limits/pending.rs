@@ -162,12 +162,14 @@ mod tests {
     use super::*;
     use crate::sample::at;
 
+    type OriginOf = fn(u8) -> Option<Origin>;
+
     fn origin(number: u8) -> Option<Origin> {
         Some(Origin::of([10, 0, 0, number].into()))
     }
 
     /// Each limit, with the origin that makes a connection count against it.
-    const LIMITS: [(usize, usize, fn(u8) -> Option<Origin>, Full); 2] =
+    const LIMITS: [(usize, usize, OriginOf, Full); 2] =
         [(3, 9, origin, Full::PendingHandshakes), (9, 3, |_| origin(1), Full::Address)];
 
     #[test]
