@@ -290,7 +290,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
 
     /// The round-trip time of the path to the most distant server; zero if that is unknown.
     pub(crate) fn longest_round_trip(&self) -> Duration {
-        self.0.rpc.longest_path()
+        self.0.rpc.longest_round_trip()
     }
 
     /// Sets the senders whose requests are accepted in addition to the voters of the effective and the committed

@@ -238,7 +238,8 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
                 let state = self.raft.state();
                 state.applied < state.last_log
             };
-            let (now, command) = (node.host.now(), wire::encode_command(&command).to_vec());
+            let now = node.host.now();
+            let command = wire::encode_command(&command).to_vec();
             let ready = self.batch.add(now, self.raft.longest_round_trip(), command, share, has_backlog);
             return self.append(ready);
         }

@@ -129,7 +129,8 @@ impl<T: Transport> Client<T> {
         commit: Option<LogId>,
         ahead: usize,
     ) -> Answer<R> {
-        let (commit, pace) = (commit.max(self.rpc.0.committed_before), self.pace());
+        let commit = commit.max(self.rpc.0.committed_before);
+        let pace = self.pace();
         entries.truncate(pace.fits(entries.iter().map(command_len)));
         let ids: Vec<LogId> = entries.iter().map(|entry| entry.log_id).collect();
         let (bytes, is_heartbeat) = (entries.iter().map(command_len).sum(), entries.is_empty());

@@ -117,12 +117,16 @@ impl<T: Transport> Rpc<T> {
         let Request::Append { prev, entries, .. } = request else { return (None, None) };
         let latest = &mut lock(&self.0.state).latest_appends;
         let continues = latest.get(&from).is_some_and(|(last, _)| Some(last) == prev.as_ref());
-        let Some(last) = entries.last().map(|entry| entry.log_id).or(prev.filter(|_| continues)) else {
-            return (None, None);
+        let last = match (entries.last(), prev) {
+            (Some(entry), _) => entry.log_id,
+            (None, Some(prev)) if continues => *prev,
+            (None, _) => return (None, None),
         };
+
         let (executing, executed) = oneshot::channel();
-        let predecessor = latest.insert(from, (last, executed)).filter(|_| continues);
-        (predecessor.map(|(_, executed)| executed), Some(executing))
+        let replaced = latest.insert(from, (last, executed));
+        let predecessor = replaced.filter(|_| continues).map(|(_, executed)| executed);
+        (predecessor, Some(executing))
     }
 
     /// Send errors are ignored, because the peer retries.

@@ -103,7 +103,7 @@ impl<T> Rpc<T> {
     }
 
     /// The round-trip time of the path to the most distant peer; zero if that is unknown.
-    pub(in crate::consensus) fn longest_path(&self) -> Duration {
+    pub(in crate::consensus) fn longest_round_trip(&self) -> Duration {
         lock(&self.0.state).round_trips.values().filter_map(|known| known.least).max().unwrap_or_default()
     }
 

@@ -71,7 +71,8 @@ where
                 self.waiting = ready!(self.requests.poll_next_unpin(context));
             }
 
-            let (is_idle, room) = (self.in_flight.is_empty(), self.client.pace().room(self.bytes));
+            let is_idle = self.in_flight.is_empty();
+            let room = self.client.pace().room(self.bytes);
             match self.waiting.take_if(|request| is_idle || bytes_of(request) <= room) {
                 Some(request) => self.send(request),
                 None if is_idle => self.has_ended = true,
