@@ -52,7 +52,7 @@ use zipnet_link::host::{Conn, Host, lock};
 use self::batch::{Batch, Share};
 use self::connectivity::Reach;
 use self::heartbeats::{HEARTBEAT, Heartbeats};
-use self::leader_contact::LeaderContact;
+use self::leader_contact::{LeaderContact, QuorumContact};
 use self::links::{LinkedServer, Routes};
 use self::membership::Strangers;
 use self::state_machine::Member;
@@ -187,6 +187,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     leader: Option<PeerId>,
     led_since: Time,
     leader_contact: LeaderContact,
+    quorum_contact: QuorumContact,
     /// The leader whose link broke last, and its process, until it links again.
     unlinked_leader: Option<(RaftId, [u8; 16])>,
     batch: Batch,

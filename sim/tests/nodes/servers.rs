@@ -484,8 +484,7 @@ fn a_server_tells_other_servers_its_voters_and_links_when_they_change() {
 fn a_server_without_a_leader_warns_when_only_unknown_servers_speak() {
     simulate(async |testbed| {
         let mut deployment = Deployment::new(&testbed, 2).started().await;
-        // An orderly stop would hand the leadership over.
-        deployment.servers[0].kill();
+        deployment.servers[0].stop().await;
         let node = &deployment.servers[1];
         let mut stranger = testbed.peer("stranger", Role::Server);
         stranger.present.log = node.view().await.log;

@@ -1,10 +1,12 @@
-//! Detects a silent leader before the election timeout does. Nothing is committed while the leader is silent, so the
-//! other servers are not to blame for a round that stalls then.
+//! Detects a silent leader before the election timeout does, and a leader's loss of its majority. Nothing is committed
+//! in either case, so the other servers are not to blame for a round that stalls then.
 
 use std::time::Duration;
 
 use zipnet_core::server::LATE;
 use zipnet_core::types::time::Time;
+
+use crate::consensus::{Role, State};
 
 /// A leader counts as silent after this long: four default heartbeat intervals.
 pub(super) const SILENCE: Duration = Duration::from_secs(2);
@@ -53,5 +55,25 @@ impl LeaderContact {
 
     pub(super) fn is_recent(&self, now: Time) -> bool {
         self.has_heard && !self.is_lost(now)
+    }
+}
+
+/// Tracks how long a leader has been without a majority's answer, also if none has ever come in its term.
+#[derive(Debug, Default)]
+pub(super) struct QuorumContact {
+    /// The last term in which this process led, and since when.
+    led: Option<(u64, Time)>,
+}
+
+impl QuorumContact {
+    pub(super) fn follow(&mut self, state: &State, now: Time) {
+        if state.role == Role::Leader && self.led.is_none_or(|(term, _)| term != state.term) {
+            self.led = Some((state.term, now));
+        }
+    }
+
+    pub(super) fn silence(&self, state: &State, now: Time) -> Duration {
+        let leading = self.led.map(|(_, since)| now.since(since));
+        state.quorum_acked.or(leading).unwrap_or_default()
     }
 }

@@ -225,7 +225,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             "the state machine and the driver disagree on the leader"
         );
         let is_in_contact = if state.role == consensus::Role::Leader {
-            state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
+            self.quorum_contact.silence(state, now) <= CONTACT_TIMEOUT
         } else {
             self.servers.values().any(|it| Some(it.id) == state.leader)
         };
@@ -265,12 +265,14 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
     /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
     fn review_leader(&mut self, node: &mut Node<W, C>, state: &State, now: Time) {
+        self.quorum_contact.follow(state, now);
+
         // In Raft, a leader and its followers keep the leader until a new one is elected. Without a majority, report
         // none.
         let leads = state.role == consensus::Role::Leader;
         let leader = state.leader.filter(|leader| {
             if leads {
-                state.quorum_acked.is_none_or(|ago| ago <= CONTACT_TIMEOUT)
+                self.quorum_contact.silence(state, now) <= CONTACT_TIMEOUT
             } else {
                 // A leader that has returned with another store is a different Raft node.
                 node.links.hello(&leader.peer).is_some_and(|hello| hello.store == Some(leader.store))

@@ -16,7 +16,7 @@ use zipnet_link::host::{Host, lock};
 use super::connectivity::Reach;
 use super::heartbeats::Heartbeats;
 use super::identity::{self, Settled};
-use super::leader_contact::LeaderContact;
+use super::leader_contact::{LeaderContact, QuorumContact};
 use super::links::Routes;
 use super::membership::Strangers;
 use super::state_machine::Member;
@@ -141,6 +141,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         leader: None,
         led_since: now,
         leader_contact: LeaderContact::new(now),
+        quorum_contact: QuorumContact::default(),
         unlinked_leader: None,
         batch: super::Batch::default(),
         changing: false,
