@@ -271,14 +271,7 @@ impl Status {
     pub fn of(view: &View) -> Self {
         let node = NodeView::from(view);
         let notes = notes(&node);
-        let proxy_failure = notes.iter().find(|note| note.name == PROXY_FAILED);
-        let explain = |cause: &Cause| match proxy_failure {
-            Some(note) if cause.lacks_any_link() => {
-                Diagnostic { text: note.text.clone(), ..Diagnostic::of(cause) }
-            }
-            Some(_) | None => Diagnostic::of(cause),
-        };
-        let causes: Vec<_> = readiness::causes(&node).iter().map(explain).collect();
+        let causes: Vec<_> = readiness::causes(&node).iter().map(Diagnostic::of).collect();
         let is_client = matches!(node, NodeView::Client(_));
         Self {
             instance: view.instance.clone(),

@@ -40,6 +40,7 @@ pub(crate) fn diagnose(view: &NodeView) -> Vec<Cause> {
         NodeView::Reader(view) => reader::causes(view),
     };
     shared::attribute_to_evidence(view, &mut causes);
+    shared::attribute_to_proxy(view, &mut causes);
     if view.common().is_resuming {
         shared::attribute_to_freeze(&mut causes);
     }
@@ -230,6 +231,8 @@ pub enum Cause {
     AwaitingInclusion,
     /// The records that reach this client lack signatures, so it cannot tell whether it takes part.
     Unconfirmed,
+    /// A client or reader has reached nobody, and this is its proxy's answer.
+    ProxyFailed(String),
 }
 
 impl Cause {
@@ -294,6 +297,7 @@ impl Cause {
         "awaiting-round",
         "awaiting-inclusion",
         "unconfirmed",
+        super::PROXY_FAILED,
     ];
 
     /// The stable name used in metrics, scripts and scenarios.
@@ -355,11 +359,12 @@ impl Cause {
             Self::AwaitingRound { .. } => "awaiting-round",
             Self::AwaitingInclusion => "awaiting-inclusion",
             Self::Unconfirmed => "unconfirmed",
+            Self::ProxyFailed(_) => super::PROXY_FAILED,
         }
     }
 
     /// Whether it says that a client or reader has reached nobody, without knowing why.
-    pub(crate) const fn lacks_any_link(&self) -> bool {
+    const fn lacks_any_link(&self) -> bool {
         matches!(
             self,
             Self::NoAggregatorKnown | Self::NobodyLinked | Self::ConnectTimeout { answers: false, .. }
@@ -439,6 +444,7 @@ impl Cause {
             | Self::AwaitingRound { .. }
             | Self::AwaitingInclusion
             | Self::Unconfirmed
+            | Self::ProxyFailed(_)
             | Self::NobodyLinked => Vec::new(),
         }
     }
@@ -511,6 +517,7 @@ mod tests {
             Cause::AwaitingRound { age: None },
             Cause::AwaitingInclusion,
             Cause::Unconfirmed,
+            Cause::ProxyFailed("the proxy refuses".to_owned()),
         ]
     }
 

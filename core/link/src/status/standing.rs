@@ -41,7 +41,13 @@ impl Standing {
     pub fn of(view: &View) -> Self {
         let (causes, attendance) = (causes(view), &view.attendance);
         let has = |names: &[&str]| causes.iter().map(Cause::name).any(|name| names.contains(&name));
-        if has(&["no-aggregator-known", "aggregator-unreachable", "no-usable-relay", "resuming"]) {
+        if has(&[
+            "no-aggregator-known",
+            "proxy-failed",
+            "aggregator-unreachable",
+            "no-usable-relay",
+            "resuming",
+        ]) {
             let refusals = attendance.refusals.iter().map(|reason| Self::refused(*reason));
             refusals.min_by_key(|it| matches!(it, Self::Refused(_))).unwrap_or(Self::Disconnected)
         } else if has(&["evidence-refused"]) && attendance.refusals.contains(&Refusal::Attestation) {

@@ -511,7 +511,7 @@ fn votes_of_absent_servers_still_count_and_status_says_so() {
 fn a_proxys_answer_explains_why_a_client_has_no_link() {
     let link_notes = vec![Diagnostic::new(PROXY_FAILED, &[], "the proxy refuses")];
     let status = Status::of(&View { link_notes, ..lonely(Role::Client) });
-    assert_eq!(status.causes, [Diagnostic::new("no-aggregator-known", &[], "the proxy refuses")]);
+    assert_eq!(status.causes, [Diagnostic::new(PROXY_FAILED, &[], "the proxy refuses")]);
 }
 
 #[test]

@@ -280,6 +280,8 @@ words! {
         AwaitingInclusion = "awaiting-inclusion",
         /// The records that reach a client lack signatures, so it cannot tell whether it takes part.
         Unconfirmed = "unconfirmed",
+        /// A client or reader has reached nobody, because its proxy gives it no connection.
+        ProxyFailed = "proxy-failed",
     }
 }
 

@@ -1,4 +1,5 @@
-//! Diagnoses that several roles use: late rounds, connect timeouts, freezes, and links that fail because of attestation.
+//! Diagnoses that several roles use: late rounds, connect timeouts, freezes, and links that fail because of attestation or
+//! a proxy.
 
 use core::time::Duration;
 use std::collections::BTreeSet;
@@ -8,10 +9,10 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::message::Turnout;
 
 use super::Cause;
-use crate::status::CONNECT_TIMEOUT;
 use crate::status::common::CommonView;
 use crate::status::node_view::NodeView;
 use crate::status::round::{OpenRound, RoundView};
+use crate::status::{CONNECT_TIMEOUT, PROXY_FAILED};
 
 const _: () = assert!(LATE.as_secs() < CONNECT_TIMEOUT.as_secs(), "LATE is not shorter than CONNECT_TIMEOUT");
 
@@ -124,5 +125,14 @@ fn remains_without(cause: &mut Cause, me: PeerId, peers: &[PeerId]) -> bool {
             !missing.is_empty()
         }
         _ => true,
+    }
+}
+
+/// Replaces the causes that only say that nobody was reached with the proxy's answer, if it has given one.
+pub(super) fn attribute_to_proxy(view: &NodeView, causes: &mut Vec<Cause>) {
+    let Some(note) = view.common().link_notes.iter().find(|note| note.name == PROXY_FAILED) else { return };
+    if causes.iter().any(Cause::lacks_any_link) {
+        causes.retain(|cause| !cause.lacks_any_link());
+        causes.insert(0, Cause::ProxyFailed(note.text.clone()));
     }
 }

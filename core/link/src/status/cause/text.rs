@@ -321,6 +321,7 @@ impl fmt::Display for Cause {
                 "no relay is usable, so this client falls back to the aggregator: see the status of {}",
                 Vec::from_iter(relays.iter().map(|relay| format!("relay {}", relay.short()))).join(", ")
             ),
+            Self::ProxyFailed(answer) => f.write_str(answer),
             Self::NobodyLinked => f.write_str(
                 "no server and no aggregator is linked: check ZIPNET_BOOTSTRAP and ZIPNET_INSTANCE",
             ),
