@@ -134,11 +134,11 @@ impl Config {
         // A publisher's messages come from `send`, which returns a receipt.
         variables.remove(MESSAGE);
         variables.extend(std::env::var(TEST_SWITCH).map(|value| (TEST_SWITCH.to_owned(), value)));
-        let secret_file = variables.get(SECRET_FILE).map(PathBuf::from);
+        let folder = variables.get(SECRET_FILE).and_then(|file| Path::new(file).parent()).map(Path::to_owned);
         read_named_files(Role::Client, &mut variables).map_err(Mistakes)?;
         let (mut node, warnings) =
             NodeConfig::from_env(Role::Client, &variables, Build::CURRENT).map_err(Mistakes)?;
-        node.proxy.secret_file = secret_file;
+        node.proxy.folder = folder;
         Ok(Self {
             node,
             connect_timeout: CONNECT_TIMEOUT,

@@ -33,11 +33,9 @@ pub(super) fn choose(matches: &ArgMatches, folder: Option<&Path>) -> Result<Prox
     let explicit =
         explicit.map_err(|mistake: ConfigError| refuse(mistake.to_string().replace(PROXY, "--proxy")))?;
 
-    // The variable comes first, because it is how a new password is given.
-    let mut sources = Vec::from_iter(proxy::variable(PROXY));
-    sources.extend(folder.into_iter().flat_map(proxy::in_folder));
-    sources.extend(copies().filter_map(|path| proxy::read(&path)));
-    proxy::choose(&ProxySettings { explicit, sources, secret_file: None })
+    let folder = folder.map(Path::to_owned);
+    let copies = copies().filter_map(|path| proxy::read(&path)).collect();
+    proxy::choose_with(&ProxySettings { explicit, sources: Vec::new(), folder }, copies)
         .map_err(|mistake| refuse(mistake.to_string()))
 }
 

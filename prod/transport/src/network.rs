@@ -339,15 +339,9 @@ impl Link for QuicLink {
     }
 
     fn notes(&self) -> Vec<Diagnostic> {
-        let note = match &self.0.socket {
-            Socket::Udp(_) => {
-                lock(&self.0.tcp_failure).clone().map(|text| Diagnostic::new("no-tcp", &[], text))
-            }
-            Socket::Proxy(connector) => {
-                connector.failure().map(|text| Diagnostic::new(PROXY_FAILED, &[], text))
-            }
-        };
-        Vec::from_iter(note)
+        let no_tcp = lock(&self.0.tcp_failure).clone().map(|text| Diagnostic::new("no-tcp", &[], text));
+        let proxy_failed = self.proxy_failure().map(|text| Diagnostic::new(PROXY_FAILED, &[], text));
+        no_tcp.into_iter().chain(proxy_failed).collect()
     }
 }
 

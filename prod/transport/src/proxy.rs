@@ -33,9 +33,19 @@ const TOR_ISOLATION_USER: &str = "<torS0X>0";
 /// # Errors
 /// Unless the choice is explicit, if the sources disagree or one cannot be used.
 pub fn choose(settings: &ProxySettings) -> Result<ProxyChoice, ConfigError> {
+    choose_with(settings, Vec::new())
+}
+
+/// Like [`choose`], with the copies of a choice that the account's memberships keep.
+///
+/// # Errors
+/// See [`choose`].
+pub fn choose_with(settings: &ProxySettings, copies: Vec<ProxySource>) -> Result<ProxyChoice, ConfigError> {
+    // The variable comes before the stored choices, because it is how a new password is given.
     let mut sources = settings.sources.clone();
     sources.extend(variable(PROXY));
-    sources.extend(settings.secret_file.iter().filter_map(|file| file.parent()).flat_map(in_folder));
+    sources.extend(settings.folder.as_deref().into_iter().flat_map(in_folder));
+    sources.extend(copies);
 
     // `all_proxy` is meant for all programs, so a user must be able to exempt this one.
     let is_exempt = sources.iter().any(|source| source.choice == Ok(ProxyChoice::Direct));

@@ -136,7 +136,8 @@ impl Sources {
             self.note_proxy(&value, &origin);
         }
         self.values.insert(name.to_owned(), (value, origin));
-        self.proxy.secret_file = self.values.get(SECRET_FILE).map(|(path, _)| path.into());
+        let secret_file = self.values.get(SECRET_FILE).map(|(path, _)| Path::new(path));
+        self.proxy.folder = secret_file.and_then(Path::parent).map(Path::to_owned);
     }
 
     fn note_proxy(&mut self, value: &str, origin: &Origin) {

@@ -66,13 +66,13 @@ impl Reader<'_> {
 
     pub(super) fn proxy(&mut self) -> ProxySettings {
         let mut settings = ProxySettings::default();
-        if let (Some(text), Role::Client) = (self.text(PROXY), self.role) {
-            match text.parse() {
-                Ok(choice) => {
-                    settings.sources.push(ProxySource { name: PROXY.to_owned(), choice: Ok(choice) })
-                }
-                Err(mistake) => self.errors.push(mistake),
-            }
+        let Some(text) = self.text(PROXY) else { return settings };
+        if self.role != Role::Client {
+            return settings;
+        }
+        match text.parse() {
+            Ok(choice) => settings.sources.push(ProxySource { name: PROXY.to_owned(), choice: Ok(choice) }),
+            Err(mistake) => self.errors.push(mistake),
         }
         settings
     }

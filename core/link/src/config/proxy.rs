@@ -21,8 +21,8 @@ pub struct ProxySettings {
     pub explicit: Option<ProxyChoice>,
     /// The sources that only this client has, such as its configuration file.
     pub sources: Vec<ProxySource>,
-    /// The file of its secret. The folder around it may be a member's, and name a proxy.
-    pub secret_file: Option<PathBuf>,
+    /// The folder that has its secret. It may be a member's, and name a proxy.
+    pub folder: Option<PathBuf>,
 }
 
 /// A variable or a file that says how to connect.

@@ -279,9 +279,8 @@ impl<H: Host> ClientDriver<H> {
             return;
         }
         let client = &self.runner.machine;
-        let (Some(link), Some((log, _))) = (self.upstream_link(endpoint), client.last_finalized()) else {
-            return;
-        };
+        let Some(link) = self.upstream_link(endpoint) else { return };
+        let Some((log, _)) = client.last_finalized() else { return };
         let lacks_headers = self.lacks_headers(now);
         let rounds = &mut self.failed_rounds;
         rounds.follow(link.connection.route(), log);
