@@ -199,6 +199,10 @@ pub enum Check {
     OffersFromServers,
     /// A client that keeps missing rounds on one route takes the other.
     RouteJudged,
+    /// Followers start an election at once when their leader's process has ended.
+    EndedLeaderReplaced,
+    /// A fold does not wait for clients that have declined for good.
+    DeclinesEndFold,
 }
 
 /// A vector that a keyring has made, with its inputs. The simulator uses it to check what a run reveals.

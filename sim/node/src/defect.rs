@@ -130,6 +130,8 @@ const RULES: &[(Check, &str)] = &[
     (Check::OffersListed, "zipnet-canary:offers-listed"),
     (Check::OffersFromServers, "zipnet-canary:offers-from-servers"),
     (Check::RouteJudged, "zipnet-canary:route-judged"),
+    (Check::EndedLeaderReplaced, "zipnet-canary:ended-leader-replaced"),
+    (Check::DeclinesEndFold, "zipnet-canary:declines-end-fold"),
 ];
 
 /// The engine reads the host's wall clock.

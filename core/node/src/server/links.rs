@@ -209,7 +209,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
         if let Some((leader, process)) = self.unlinked_leader.take_if(|(leader, _)| leader.peer == peer)
             && process != incarnation
         {
-            self.raft.process_ended(leader);
+            self.replace_leader(node, leader);
         }
         lock(&self.routes.0).insert(id, entry.connection.clone());
         self.raft.linked(id);
@@ -269,7 +269,7 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for ServerDriver<W, C> {
             self.raft.parted(id);
             if self.leader == Some(id.peer) && node.end.is_none() {
                 match gone.farewell {
-                    Some(Farewell::Departing | Farewell::Yielding) => self.raft.process_ended(id),
+                    Some(Farewell::Departing | Farewell::Yielding) => self.replace_leader(node, id),
                     // Anybody on the path can break a link, so only the leader's next hello tells.
                     Some(Farewell::Spare | Farewell::Replaced) | None => {
                         self.unlinked_leader = Some((id, incarnation))

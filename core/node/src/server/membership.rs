@@ -88,6 +88,13 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         drop(W::Runtime::spawn(async move { drop(raft.transfer_leadership(voter).await) }));
     }
 
+    /// Starts an election at once, if the server whose process has ended was the leader.
+    pub(super) fn replace_leader(&self, node: &Node<W, C>, ended: RaftId) {
+        if node.host.checks.enforce(Check::EndedLeaderReplaced) {
+            self.raft.process_ended(ended);
+        }
+    }
+
     /// Transfers leadership at an operator's request.
     pub(super) fn transfer_leadership(
         &self,

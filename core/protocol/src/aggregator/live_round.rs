@@ -283,7 +283,8 @@ impl LiveRound {
         if !self.is_folding() {
             return;
         }
-        let (count, lost) = (self.participants.count(), self.participants.lost());
+        let count = self.participants.count();
+        let lost = if checks.enforce(Check::DeclinesEndFold) { self.participants.lost() } else { 0 };
         let expected = self.eligible.saturating_sub(lost);
         if !self.has_enough(checks) {
             if lost > 0 && expected < index(self.floor) && self.told.is_none() {

@@ -123,8 +123,12 @@ impl Fold {
         let known = self.declined.iter().filter(is_lost).count();
         let all = self.declined.iter().chain(&self.unassigned_declines).filter(is_lost);
         let claimed = BTreeSet::from_iter(all.map(|(place, _)| *place)).len();
-        let eligible = (self.header.clients.count as usize).saturating_sub(self.refused.len());
+        let eligible = self.eligible_count();
         eligible.saturating_sub(claimed)..=eligible.saturating_sub(known)
+    }
+
+    fn eligible_count(&self) -> usize {
+        (self.header.clients.count as usize).saturating_sub(self.refused.len())
     }
 }
 
@@ -529,7 +533,8 @@ impl Aggregator {
         }
     }
 
-    /// A fold below its floor that is late, or cannot reach it any more, tells the trusted servers what it lacks, every two resend intervals.
+    /// A fold that is below its floor tells the trusted servers what it lacks, once it is late or cannot reach the floor.
+    /// It repeats that every two resend intervals.
     fn judge_turnout(&mut self, turn: &Turn<'_>) -> Verdict {
         let sent = turn.told(|told| matches!(told, Message::Turnout(_)));
         let is_short = |fold: &&mut Fold| fold.stage == Stage::Folding && fold.heard.len() < fold.floor;
@@ -537,7 +542,7 @@ impl Aggregator {
             return need(sent.is_empty(), "sends a turnout although no envelopes are lacking");
         };
         let expected = if sent.is_empty() { *fold.expected().end() } else { *fold.expected().start() };
-        let has_declines = expected < (fold.header.clients.count as usize).saturating_sub(fold.refused.len());
+        let has_declines = expected < fold.eligible_count();
         let is_hopeless = has_declines && expected < fold.floor && fold.turnout.is_none();
         let is_due = is_hopeless || fold.turnout_at <= turn.now;
         if is_due {

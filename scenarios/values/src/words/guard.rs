@@ -285,6 +285,10 @@ words! {
         OffersFromServers = "offers-from-servers",
         /// A client that keeps missing rounds on one route takes the other.
         RouteJudged = "route-judged",
+        /// Followers start an election at once when their leader's process has ended.
+        EndedLeaderReplaced = "ended-leader-replaced",
+        /// A fold does not wait for clients that have declined for good.
+        DeclinesEndFold = "declines-end-fold",
         /// Every loop of a node ends.
         LoopsEnd = "loops-end",
         /// A task that has nothing to do waits, instead of waking itself.
