@@ -291,7 +291,11 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         None
     }
 
-    fn statements_changed(&mut self, _: &NodeHost<W, C>, operators: &Operators) {
+    fn statements_changed(&mut self, host: &NodeHost<W, C>, operators: &Operators) {
+        let stated = operators.pins(&BTreeSet::new());
+        host.follow(Step::Stated(&stated));
+        self.runner.machine.set_stated_servers(stated);
+
         if let Some(history) = &mut self.history {
             history.operators = operators.sequences().into_keys().collect();
         }

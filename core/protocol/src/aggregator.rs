@@ -41,6 +41,7 @@ use crate::machine::retry::Retry;
 use crate::machine::{Deadline, Done, Effect, Handled, Input, Outbox, Report};
 #[doc(hidden)]
 pub use crate::relay;
+use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::{Attributed, Verified};
 use crate::signatures::signing::Invalid;
 use crate::types::id::{Counter, Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
@@ -658,6 +659,11 @@ impl<C: Checks> Aggregator<C> {
                 self.start_log(log);
             }
         }
+    }
+
+    /// Sets the servers that the operators' statements name.
+    pub fn set_stated_servers(&mut self, stated: Pins) {
+        self.belief.set_stated(stated);
     }
 
     /// Whether a peer that claims to be a server is trusted.

@@ -28,6 +28,8 @@ pub enum Step<'a> {
     Resumed(LogId, Round, Digest),
     /// A client or reader was given these pins.
     Pinned(&'a Pins),
+    /// An aggregator was told that the operators' statements name these servers.
+    Stated(&'a Pins),
     /// A server or aggregator was given this client allow-list. On a server, it omits the pending clients.
     Allows(&'a BTreeSet<PeerId>),
     /// A server's list also has these pending clients. It follows every [`Step::Allows`] of a server.

@@ -125,6 +125,7 @@ impl ModelChecker {
             (Step::Allows(clients), Machine::Server(server)) => server.allow(clients),
             (Step::Pending(clients), Machine::Server(server)) => server.admit_pending(clients),
             (Step::Allows(clients), Machine::Aggregator(aggregator)) => aggregator.allow(clients),
+            (Step::Stated(pins), Machine::Aggregator(aggregator)) => aggregator.state(&pins.by_operator),
             (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),
             (Step::Pinned(pins), Machine::Reader(reader)) => reader.pin(pins),
             (Step::Resumed(log, round, digest), Machine::Reader(reader)) => reader.resume(log, round, digest),

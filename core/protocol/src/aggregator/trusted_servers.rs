@@ -3,11 +3,13 @@
 //! An aggregator lacks the committee secret, so it cannot verify a peer's claim to be a server. It starts from the
 //! servers that the operator named and those that the previous process stored or, without either, trusts the first
 //! committee that it sees. Trust then follows membership changes: a live header that a majority of the trusted servers
-//! supports adds its roster.
+//! supports adds its roster. So does one that the operators' current servers support, because a committee can change
+//! while no round opens.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::is_majority;
 use crate::types::id::{PeerId, Round};
 
@@ -40,6 +42,8 @@ const HEADERS_REMEMBERED: u64 = 64;
 pub(crate) struct Belief {
     /// The operator's pins. A majority of them suffices to accept a header.
     pins: BTreeSet<PeerId>,
+    /// The servers that the operators' statements name now.
+    stated: Pins,
     /// The operator's bootstrap peers, whose roles are unknown until they link.
     bootstrap: BTreeSet<PeerId>,
     /// The bootstrap peers that have linked as servers.
@@ -65,6 +69,7 @@ impl Belief {
     pub(crate) fn new(pins: &[PeerId], bootstrap: &[PeerId], kept: TrustedServers) -> Self {
         let mut belief = Self {
             pins: pins.iter().copied().collect(),
+            stated: Pins::default(),
             bootstrap: bootstrap.iter().copied().collect(),
             vouched: BTreeSet::new(),
             learnt: BTreeMap::new(),
@@ -80,6 +85,10 @@ impl Belief {
             belief.roster = listed.copied().collect();
         }
         belief
+    }
+
+    pub(crate) fn set_stated(&mut self, stated: Pins) {
+        self.stated = stated;
     }
 
     /// The peers that the operator has named, in ascending order: the pins, or else the bootstrap peers.
@@ -129,7 +138,7 @@ impl Belief {
     /// Whether the supporters of a header or record are a majority of the trusted servers, not counting those that have
     /// signed a farewell.
     ///
-    /// It may be a majority of the pins, or of all learned servers. But those may include dead ones, and the last
+    /// It may be a majority of the pins, of the operators, or of all learned servers. But those may include dead ones, and the last
     /// roster may have only two. So it also suffices that a server of the last roster and other known servers together
     /// outnumber the rest of that roster. Unknown servers never count. Before anything is learned, only the bootstrap
     /// servers that name the log count, because another may still be joining or may have lost contact with the
@@ -148,7 +157,9 @@ impl Belief {
             }
             is_majority(some, all)
         };
-        if self.is_blank() || holds(&mut self.pins.iter()) {
+        let is_stated = !self.stated.by_operator.is_empty()
+            && self.stated.are_convinced(|server| vouchers.contains(server));
+        if self.is_blank() || is_stated || holds(&mut self.pins.iter()) {
             return true;
         }
         if self.learnt.is_empty() {

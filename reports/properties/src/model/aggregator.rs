@@ -160,6 +160,10 @@ impl Aggregator {
         (self.allowed, self.log.is_stirred) = (Some(clients.clone()), true);
     }
 
+    pub(super) fn state(&mut self, by_operator: &[BTreeSet<PeerId>]) {
+        self.servers.stated = by_operator.to_vec();
+    }
+
     pub(super) fn serve(&mut self, id: Option<LogId>, registry: Option<&ClientRegistry>) {
         if self.log.id != id {
             self.log = Log { id, ..Log::default() };

@@ -25,6 +25,8 @@ pub(super) struct Servers {
     pub(super) log: Option<LogId>,
     /// Its bundle, unless that is being made.
     pub(super) bundle: Option<Bundle>,
+    /// The servers of each operator.
+    pub(super) stated: Vec<BTreeSet<PeerId>>,
     pins: BTreeSet<PeerId>,
     /// The bootstrap peers, unless there are pins, and those of them that have linked as servers.
     bootstrap: BTreeSet<PeerId>,
@@ -136,7 +138,10 @@ impl Servers {
         let met = self.of_log().filter(|it| self.learned.is_empty() && self.met.contains(it));
         let known = self.learned.keys().chain(&self.forgotten);
         let recent = known.filter(|it| self.roster.contains(it) || supporters.contains(it));
+        let operators =
+            self.stated.iter().filter(|own| are_most(own.intersection(supporters).count(), own.len()));
         self.knows_none()
+            || are_most(operators.count(), self.stated.len())
             || carry(self.pins.iter().collect())
             || carry(met.collect())
             || carry(self.learned.keys().collect())
