@@ -4,6 +4,7 @@
 //! the entries, `presence` dates them, `recovery` closes gaps, `expiry` ends entries, and `file` keeps them across restarts.
 
 use core::time::Duration;
+use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_core::wire::broadcast::{Contents, Verdict};
@@ -183,7 +184,24 @@ impl Conversation {
 
     /// Deletes the entries that are older than `keep`.
     pub fn sweep(&mut self, now: Moment, keep: Duration) {
+        let resumed = self.positions().current();
+        let comes_again =
+            |place: &Place| resumed.is_some_and(|at| at.log == place.log && at.round.0 < place.round);
+        let places =
+            BTreeSet::from_iter(self.list.entries().filter_map(|entry| entry.place).filter(comes_again));
         let overdue = self.expiry.sweep(now, keep, &mut self.list);
+
+        // A restart reads these rounds again, because an earlier one awaits signatures. Only an entry keeps them out.
+        for place in places {
+            if !self.list.has(place) {
+                self.list.push(Entry::new(
+                    Arrival::at(now),
+                    Kind::Note,
+                    Some(place),
+                    wording::expired(place.round),
+                ));
+            }
+        }
         if overdue > 0 {
             self.note(now, wording::overdue(overdue));
         }

@@ -38,6 +38,10 @@ pub(super) fn undeclared_end(Round(from): Round) -> String {
     )
 }
 
+pub(super) fn expired(round: u64) -> String {
+    format!("What round {round} had is deleted, because its period is over.")
+}
+
 pub(super) fn lost(rounds: u64, last: u64) -> String {
     match rounds {
         1 => format!("Messages collided or were garbled in round {last}."),
