@@ -8,7 +8,7 @@
 //! - `evidence`, `counterparts`: attestation of linked peers, and of the nodes that share pads with this one
 //! - `downloads`: requests for the files of an aggregator's archive
 //! - `access`: which links of a private instance get rounds and history
-//! - `freezes`: when this node itself did not run; `overload`: the connections that its limits have cost
+//! - `freezes`, `clock_lag`: when this node itself did not run; `overload`: the connections that its limits have cost
 //! - `readers`: the limits on readers that are exempt from attestation
 //! - `peers`, `dial`, `last_seen`: where peers are, and when they are dialled; `routes`: over UDP or TCP
 //! - `statements`: the operators' statements; `lists`: which peers have allow-lists
@@ -18,6 +18,7 @@
 mod access;
 mod alarm;
 mod check;
+mod clock_lag;
 mod counterparts;
 mod dial;
 mod downloads;
@@ -64,6 +65,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
 use self::alarm::Alarm;
+use self::clock_lag::ClockLag;
 pub use self::dial::BACKOFF_MAX;
 use self::dial::Dial;
 use self::downloads::Downloads;
@@ -191,6 +193,7 @@ pub struct Endpoint<H: Host> {
     pub started: Time,
     housekeeping_at: Time,
     freezes: Freezes,
+    clock_lag: ClockLag,
     /// Housekeeping does not slow down before this time.
     active_until: Time,
     announce_at: Time,
@@ -291,6 +294,7 @@ impl<H: Host> Endpoint<H> {
         }
         if self.housekeeping_at <= now {
             self.freezes = self.freezes_at(now);
+            self.clock_lag.sample(now, self.host.wall_clock());
             self.housekeeping_at = now.after(HOUSEKEEPING);
             self.tick_gossip(now);
             self.housekeep(driver, now);
@@ -309,6 +313,11 @@ impl<H: Host> Endpoint<H> {
     /// The time by a clock that stops while this node is frozen or suspended.
     pub(crate) fn running_time(&self, now: Time) -> Time {
         Time(0).after(now.since(Time(0).after(self.freezes_at(now).total)))
+    }
+
+    /// The time since an event that the monotonic clock has missed.
+    pub(crate) fn missed_since(&self, event: Time, now: Time) -> Duration {
+        self.clock_lag.since(event, now, self.host.wall_clock())
     }
 
     /// Includes a freeze that has just ended, because a request for the status can arrive before the next housekeeping.

@@ -186,6 +186,8 @@ struct ServerDriver<W: Observer, C: Checks> {
     /// The leader, as the machine was last told.
     leader: Option<PeerId>,
     led_since: Time,
+    /// When it last lost a leader, or started.
+    leader_lost_at: Time,
     leader_contact: LeaderContact,
     quorum_contact: QuorumContact,
     /// The leader whose link broke last, and its process, until it links again.

@@ -655,6 +655,12 @@ impl<C: Checks> Client<C> {
         self.inclusions.has_recent(now, self.queue.timeline.period())
     }
 
+    /// When it sealed for the newest round whose confirmed record lists it.
+    #[must_use]
+    pub fn included_at(&self) -> Option<Time> {
+        self.inclusions.sealed_at()
+    }
+
     /// How many confirmed records in a row lack this client, although it sealed an envelope for their rounds.
     #[must_use]
     pub const fn left_out(&self) -> u32 {

@@ -708,6 +708,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
 
     fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
         let client = &self.runner.machine;
+        let true_now = client.included_at().map_or(now, |at| now.after(endpoint.missed_since(at, now)));
         let aggregator = client.named_aggregator().or_else(|| endpoint.links.peers(Role::Aggregator).next());
         Some(NodeView::Client(ClientView {
             common: endpoint.common_view(self.runner.progress_since(endpoint.started, now), aggregator),
@@ -723,10 +724,10 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             is_refused: client.is_barred(),
             is_unpinned: self.is_unpinned,
             floors: self.floors(),
-            rounds_in_a_row: client.rounds_in_a_row(now),
+            rounds_in_a_row: client.rounds_in_a_row(true_now),
             attendance: Attendance {
                 was_included: client.was_included(),
-                is_recently_included: client.is_recently_included(now),
+                is_recently_included: client.is_recently_included(true_now),
                 left_out: client.left_out(),
                 gets_no_headers: self.omissions.go_on(now, self.patience()),
                 refusals: endpoint.refusal_reasons(),

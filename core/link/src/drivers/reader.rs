@@ -1,7 +1,10 @@
 //! The driver of a reader, which follows the broadcasts without taking part in rounds.
 
+mod news;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::{Effect, Input, Report};
@@ -9,8 +12,10 @@ use zipnet_core::reader::{self, Reader};
 use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{LogId, PeerId, Role, Round};
+use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 
+use self::news::News;
 use crate::config::{Config, ReaderPart};
 use crate::connection::admit::ConnectionId;
 use crate::connection::frame::Frame;
@@ -63,6 +68,7 @@ pub async fn run<H: Host>(
         pins,
         from,
         warnings,
+        news: News::default(),
         unlisted_by: BTreeSet::new(),
         output,
         consumer,
@@ -96,6 +102,7 @@ struct ReaderDriver<H: Host> {
     /// The round at which the owner asked to start.
     from: Option<Round>,
     warnings: Warnings,
+    news: News,
     /// The peers that have said that they do not list this reader.
     unlisted_by: BTreeSet<PeerId>,
     output: Output,
@@ -120,6 +127,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             host.follow(Step::Resumed(log, round, digest));
             self.runner.machine.resume_after(log, round, digest);
         }
+        self.news.take_input(host.now(), &input);
         self.runner.step(host, input);
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }
@@ -130,6 +138,10 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             // A reader takes part in no round, so every record counts as progress.
             if let Report::RecordSeen { record, .. } = report {
                 self.runner.rounds.count_record(endpoint.host.now(), record);
+                self.news.take_record(endpoint.host.now(), record);
+            } else if let Report::Refused { reason: Refused::PinMissing | Refused::WrongRoster, .. } = report
+            {
+                self.news.take_refusal(endpoint.host.now());
             }
             (self.output)(report);
             self.consumer.iter().for_each(|consumer| consumer.report(report));
@@ -217,8 +229,14 @@ impl<H: Host> Status<H> for ReaderDriver<H> {
 
     fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
         let progress = self.runner.progress_since(endpoint.started, now);
+        let age = progress.finalized.map(|round| round.age).unwrap_or_default();
+        let mut common = endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next());
+        let age_of_news =
+            self.news.last_at().map(|at| now.since(at).saturating_add(endpoint.missed_since(at, now)));
+        let hidden = age_of_news.map_or(Duration::MAX, |older| older.saturating_sub(age));
+        common.hidden_round_age = common.hidden_round_age.max(hidden);
         Some(NodeView::Reader(ReaderView {
-            common: endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next()),
+            common,
             linked: endpoint.linked_listeners(),
             standbys: endpoint.links.peers(Role::Aggregator).skip(1).collect(),
             disconnected_for: self.warnings.disconnected_for(endpoint, now),

@@ -23,7 +23,7 @@ use super::offers::Offers;
 use super::overload::Overload;
 use super::peers::RENEWAL_MIN;
 use super::routes::RouteChoice;
-use super::{Endpoint, Freezes, Listener, Stalls};
+use super::{ClockLag, Endpoint, Freezes, Listener, Stalls};
 use crate::config::descriptor::address_hints;
 use crate::config::tuning::count;
 use crate::config::{Config, Part, PeerAddress};
@@ -215,6 +215,7 @@ impl<H: Host> Startup<H> {
             started: now,
             housekeeping_at: now,
             freezes: Freezes::default(),
+            clock_lag: ClockLag::default(),
             active_until: now,
             announce_at: now,
             pull_from: now,

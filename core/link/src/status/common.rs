@@ -31,7 +31,8 @@ pub struct CommonView {
     pub aggregator_just_linked: bool,
     /// Whether this node was frozen or suspended so recently that its peers may not have reached it again.
     pub is_resuming: bool,
-    /// How much older than it seems the last round may be, because this node was frozen or suspended.
+    /// How much older than it seems the last round may be, because this node was frozen or has only caught up on it.
+    /// [`Duration::MAX`] stands for an unknown age.
     pub hidden_round_age: Duration,
     /// See [`Config::is_test`](crate::config::Config::is_test).
     pub is_test: bool,

@@ -1,5 +1,7 @@
 //! What a node must have seen in order to be ready. A stall cause removes readiness, but the lack of one never grants it.
 
+use core::time::Duration;
+
 use super::cause::{Cause, diagnose};
 use super::node_view::NodeView;
 
@@ -16,6 +18,7 @@ fn missing_evidence(view: &NodeView) -> Option<Cause> {
 
     let common = view.common();
     let age = common.progress.finalized.map(|round| round.age.saturating_add(common.hidden_round_age));
+    let age = age.filter(|age| *age < Duration::MAX);
     let has_recent_round = age.is_some_and(|age| age <= common.progress.stall_after);
     (!has_recent_round).then_some(Cause::AwaitingRound { age })
 }

@@ -113,6 +113,9 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
     pub(super) fn led(&mut self, node: &mut Node<W, C>, leader: Option<PeerId>) {
         if self.leader != leader {
             self.led_since = node.host.now();
+            if self.leader.is_some() {
+                self.leader_lost_at = self.led_since;
+            }
             // The servers resend their commands to the next leader.
             self.batch = Batch::default();
         }

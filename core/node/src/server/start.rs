@@ -140,6 +140,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         servers: BTreeMap::new(),
         leader: None,
         led_since: now,
+        leader_lost_at: now,
         leader_contact: LeaderContact::new(now),
         quorum_contact: QuorumContact::default(),
         unlinked_leader: None,

@@ -43,6 +43,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         let (committee, params) = (server.committee(), &node.own.params);
         let aggregator = committee.aggregator().map(|bundle| bundle.peer);
         let mut common = node.common_view(self.round_progress(node, server, now), aggregator);
+        common.hidden_round_age = common.hidden_round_age.max(self.time_without_news(server));
         common.warnings.splice(..0, self.warnings());
         let (consensus, round) =
             (self.consensus_view(server.leader(), now), self.round_view(node, server, now));
@@ -109,6 +110,16 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             finalized: server.newest().map(finalized),
             finalized_count: server.rounds(),
             stall_after: self.part.round_period.saturating_add(self.part.round_deadline),
+        }
+    }
+
+    /// A round that this server applies as it regains a leader may have finished at any time since it lost the last one.
+    fn time_without_news(&self, server: &Server<C>) -> Duration {
+        match server.newest() {
+            Some((.., at)) if self.leader.is_none() || at <= self.led_since.after(LATE) => {
+                at.since(self.leader_lost_at)
+            }
+            Some(_) | None => Duration::ZERO,
         }
     }
 

@@ -67,6 +67,10 @@ impl Inclusions {
         self.newest.is_none()
     }
 
+    pub(super) fn sealed_at(&self) -> Option<Time> {
+        self.newest.map(|newest| newest.sealed_at)
+    }
+
     pub(super) const fn in_a_row(&self) -> u64 {
         self.in_a_row
     }

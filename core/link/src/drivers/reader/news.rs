@@ -1,0 +1,54 @@
+//! Tells the records that show that rounds go on from those that a reader is only catching up on.
+//!
+//! A record has no time. A peer answers a new link with its last records, however old, and passes later ones on at once.
+//! It also repeats those that the reader has refused.
+
+use std::collections::BTreeMap;
+
+use zipnet_core::machine::Input;
+use zipnet_core::server::LATE;
+use zipnet_core::types::id::{LogId, PeerId, Round};
+use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
+
+#[derive(Debug, Default)]
+pub(super) struct News {
+    /// By linked peer: when it last had a reason to send old records.
+    asked_at: BTreeMap<PeerId, Time>,
+    /// Whether the last message came later than the answers to that.
+    is_unasked: bool,
+    newest: Option<(LogId, Round)>,
+    /// When a record last came as news.
+    last_at: Option<Time>,
+}
+
+impl News {
+    pub(super) fn take_input(&mut self, now: Time, input: &Input) {
+        match input {
+            Input::Linked { peer, .. } => _ = self.asked_at.insert(*peer, now),
+            Input::Unlinked { peer } => _ = self.asked_at.remove(peer),
+            Input::Received { from, .. } => {
+                self.is_unasked = self.asked_at.get(from).is_some_and(|at| now.since(*at) >= LATE);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn take_refusal(&mut self, now: Time) {
+        self.asked_at.values_mut().for_each(|at| *at = now);
+    }
+
+    pub(super) fn take_record(&mut self, now: Time, record: &Record) {
+        if self.newest.is_some_and(|(log, round)| log == record.log && round >= record.round) {
+            return;
+        }
+        self.newest = Some((record.log, record.round));
+        if self.is_unasked {
+            self.last_at = Some(now);
+        }
+    }
+
+    pub(super) const fn last_at(&self) -> Option<Time> {
+        self.last_at
+    }
+}
