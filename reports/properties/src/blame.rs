@@ -121,14 +121,19 @@ impl Checker for BlameChecker {
     }
 
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        // Only the rule on `majority-lost` holds during an overlap, because that advice cannot be undone.
+        let has_overlap = cluster.has_overlap(now);
         if cluster.is_simulated() && !subject.liar {
-            self.freezes.see(now, subject, seen, cluster)?;
+            let verdict = self.freezes.see(now, subject, seen, cluster);
+            if !has_overlap {
+                verdict?;
+            }
         }
         if cluster.is_simulated() {
             self.replays.see(now, subject, seen);
         }
         let is_hindered = cluster.was_faulty_within(subject.node, grace::INPUT_BACKLOG, now);
-        let is_checked = cluster.is_simulated() && !subject.liar && !is_hindered;
+        let is_checked = cluster.is_simulated() && !subject.liar && !is_hindered && !has_overlap;
         self.cases += u64::from(is_checked && matches!(seen, Seen::Fact(Fact::Stalled { .. })));
         if let Some(cause) = self.divergence.see(now, subject, seen)
             && is_checked
@@ -189,7 +194,7 @@ impl Checker for BlameChecker {
             }
             Seen::Fact(Fact::Stalled { .. }) if self.has_missed_rounds(&subject.peer, cluster) => {}
             // A node that has a fault itself may misjudge others.
-            Seen::Fact(Fact::Stalled { causes }) if cluster.is_benign() && !is_hindered => {
+            Seen::Fact(Fact::Stalled { causes }) if cluster.is_benign() && is_checked => {
                 for stall in causes.iter().filter(|stall| BLAMES.contains(&&*stall.cause)) {
                     stall
                         .peers

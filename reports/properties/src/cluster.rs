@@ -1,8 +1,10 @@
 //! The one record of the cluster that all properties share: who runs, who is faulty or Byzantine, and who has recovered.
 //!
-//! [`grace`] says for how long each of these excuses a node, and `recovery` decides when a node has rejoined the rounds.
+//! [`grace`] says for how long each of these excuses a node, `recovery` decides when a node has rejoined the rounds,
+//! and `overlap` whether disturbances overlap.
 
 pub(crate) mod grace;
+mod overlap;
 mod recovery;
 
 use core::time::Duration;
@@ -13,6 +15,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use self::overlap::Overlap;
 use self::recovery::Recovery;
 use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
@@ -25,6 +28,7 @@ pub(crate) struct Cluster {
     is_simulated: bool,
     nodes: LiteMap<usize, NodeRecord>,
     recovery: Recovery,
+    overlap: Overlap,
 
     /// The nodes that a fault affects now.
     faulty: LiteMap<usize, (PeerId, Role)>,
@@ -61,9 +65,8 @@ struct NodeRecord {
     drifted_until: Option<Time>,
     /// When its monotonic clocks last resumed after they had stood still.
     clocks_resumed_at: Option<Time>,
-    /// How many faults tamper with its messages, and when one last began or ended.
+    /// How many faults tamper with its messages.
     tampering: u32,
-    tampered_at: Option<Time>,
 }
 
 /// What a fault can keep a node from doing.
@@ -97,6 +100,7 @@ impl Cluster {
         // A caller that has not declared a simulation shows it by what only a simulation can observe.
         self.is_simulated |= matches!(seen, Seen::Drawn(_) | Seen::Paces { .. });
 
+        self.overlap.see(now, seen, self.has_faulty_node());
         self.update_node(now, subject, seen);
         self.update_faults(now, subject, seen);
 
@@ -134,7 +138,6 @@ impl Cluster {
             }
             Seen::Tampers { over } => {
                 node.tampering = node.tampering.saturating_add_signed(if over { -1 } else { 1 });
-                node.tampered_at = Some(now);
                 self.has_had_tampering = true;
             }
             _ => {}
@@ -280,10 +283,14 @@ impl Cluster {
         self.has_had_tampering
     }
 
-    /// Whether no fault has dropped, changed or added messages of a node since this time.
-    pub(crate) fn is_untampered_since(&self, node: usize, since: Time) -> bool {
-        let record = self.node(node);
-        record.tampering == 0 && record.tampered_at < Some(since)
+    /// Whether no fault drops, changes or adds messages of a node.
+    pub(crate) fn is_untampered(&self, node: usize) -> bool {
+        self.node(node).tampering == 0
+    }
+
+    /// Whether several disturbances may have effects at once. What a node can know of their causes is then not judged.
+    pub(crate) fn has_overlap(&self, now: Time) -> bool {
+        self.overlap.is_active(now, self.has_faulty_node())
     }
 
     /// Until when a node's clock has run at another speed, if ever: `Time::NEVER` while that lasts.

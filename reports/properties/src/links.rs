@@ -2,9 +2,9 @@
 //!
 //! The protocol resends lost messages, so a bug in the link layer often costs only time, and no other property notices.
 //!
-//! - `nodes`: which processes can make links, and which statements they have
+//! - `nodes`: which processes can make links
 //! - `dialing`: a node gets the links that it needs, and the sooner the shorter the outage was
-//! - `delivery`: messages arrive unchanged and in order
+//! - `delivery`: a node passes on what its state machine emits, in that order
 
 mod delivery;
 mod dialing;

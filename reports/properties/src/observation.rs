@@ -103,9 +103,7 @@ pub enum Seen<'a> {
     ForgesRecord(Digest),
     /// The node has exceeded this peer's limit on bytes per second.
     Throttled(PeerId),
-    /// The send queue to this peer is full, and has refused a message of the node's last step.
-    Overflowed(PeerId),
-    /// A client passes a protocol message to its transport. It may have held an envelope back until now.
+    /// The node passes a protocol message to its transport.
     Transmits {
         /// The receiver.
         to: PeerId,
@@ -360,7 +358,6 @@ impl<'a> Seen<'a> {
             | Self::LeaksKey
             | Self::ForgesRecord(_)
             | Self::Throttled(_)
-            | Self::Overflowed(_)
             | Self::Transmits { .. }
             | Self::ExemptsReaders
             | Self::Submits { .. }

@@ -12,10 +12,10 @@
 //! | `requests` | a reader warns of an unavailable archive, respects its `Retry-After`, and waits only in order to ask again |
 //! | `unconfirmed` | a forged provisional record does not lead across a gap, or far ahead |
 //! | `gap` | no record is passed that an archive served, or that the nodes offered to a healthy reader |
-//! | `history` | in the end, each history and each member has every confirmed record that it could have got, also after a gap |
+//! | `history` | in the end, each history and each member has every record that it could have got, as confirmed and also after a gap |
 //! | `confirmation` | a record does not stay provisional if its source had all signatures |
 //! | `archive` | an archive soon stores its confirmed records, ends up with all that the nodes offered it, keeps them, seals only complete files, and notices damage |
-//! | `list` | a member's list has each message of its confirmed records exactly once, and marks whatever may be missing |
+//! | `list` | a member's list has each message of its confirmed records exactly once until it expires, and marks whatever may be missing |
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
@@ -309,7 +309,7 @@ impl ReadingChecker {
             Read::Record { record, confirmed, signers } => {
                 self.cases += 1;
                 if confirmed && reader.is_member {
-                    reader.listing.receive(record);
+                    reader.listing.receive(now, record);
                 }
                 if confirmed {
                     self.judge_confirmed(reader, record, signers)?
@@ -349,7 +349,7 @@ impl ReadingChecker {
                 need(!is_back, "ended-log", || format!("goes back into the ended log {}", new.short()))
             }
             Read::Recovered { record, signers } => {
-                reader.listing.recover(record);
+                reader.listing.recover(now, record);
                 self.judge_confirmed(reader, record, signers)
             }
             Read::StartsAt(log, round) => {
@@ -360,7 +360,11 @@ impl ReadingChecker {
                 if list.is_restored {
                     reader.listing.restart(list);
                 }
-                reader.listing.check(list, |log| self.last_round(log))
+                reader.listing.check(
+                    list,
+                    |log| self.last_round(log),
+                    |place| self.completeness.finalized_at(place),
+                )
             }
             Read::Saved(log, round) => {
                 reader.saved = Some((log, round));

@@ -6,14 +6,14 @@
 //! - `process`: what has happened to a process, according to its settings and its facts
 //! - `progress`: when it must report a stall, and when it must not
 //! - `readiness`: a ready node's evidence is real and recent
-//! - `fields`: the status agrees with what has happened
 //! - `causes`, `notes`: the causes and notes agree with a node's settings and with what has happened to it
 //! - `diagnosis`: the causes agree with the true state of the other nodes
 //! - `standing`: so does what a member's page says
+//!
+//! No fault excuses a false "yes". The rules on causes and notes apply only while disturbances do not overlap.
 
 mod causes;
 mod diagnosis;
-mod fields;
 mod notes;
 mod process;
 mod progress;
@@ -27,7 +27,7 @@ use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::id::{LogId, PeerId, Role, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
@@ -37,13 +37,15 @@ use self::process::{Opening, Process};
 use self::readiness::FinishedRounds;
 use self::standing::Truth;
 use crate::checker::{Checker, standalone};
-use crate::cluster::{Cluster, grace};
+use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
 
 /// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
 const IN_FLIGHT: Duration = Duration::from_millis(1);
 const CHECKED_EVERY: Duration = Duration::from_secs(1);
+/// How long after a change of its links a node may still act on the earlier ones.
+const RELINKED: Duration = Duration::from_secs(2);
 
 standalone! {
     /// Compares each status and each logged stall with what has happened. Only a simulation knows that.
@@ -58,10 +60,6 @@ pub(crate) struct StatusChecker {
     logs: LiteSet<LogId>,
     /// The newest round of each log.
     openings: LiteMap<LogId, Opening>,
-    /// The rounds, of any log, for which an aggregator has sent an aggregate.
-    forwarded: BTreeSet<Round>,
-    /// The clients that each server has ever refused, according to any server's log.
-    refused: BTreeMap<PeerId, BTreeSet<PeerId>>,
     /// Whether any server has ever set `ZIPNET_MIN_SERVERS`.
     has_roster_floor: bool,
     truth: Truth,
@@ -101,23 +99,17 @@ impl StatusChecker {
         };
         self.cases += 1;
         let reading = Reading { now, node, view, status: &Status::of(view), own, all: self, cluster };
-        fields::check(&reading).map_err(|text| ("fields", text))?;
+        readiness::check_claims(&reading).map_err(|text| ("readiness", text))?;
+        standing::check_claim(&reading).map_err(|text| ("standing", text))?;
+        if cluster.has_overlap(now) {
+            return Ok(());
+        }
+
+        readiness::check_doubts(&reading).map_err(|text| ("readiness", text))?;
         causes::check(&reading).map_err(|text| ("causes", text))?;
-        readiness::check(&reading).map_err(|text| ("readiness", text))?;
         diagnosis::check(&reading).map_err(|text| ("diagnosis", text))?;
         notes::check(&reading).map_err(|text| ("notes", text))?;
-        standing::check(&reading).map_err(|text| ("standing", text))?;
-        let is_hindered = cluster.was_faulty_within(node, grace::CONSENSUS_LAG, now);
-        let lagging = fields::check_consensus(&reading).and_then(|()| fields::check_lasting(&reading));
-        let wrong = lagging.err().filter(|_| !is_hindered);
-        let own = self.processes.get_mut(&node).expect("it was found above");
-        own.wrong.take_if(|(earlier, _)| Some(&*earlier) != wrong.as_ref());
-        match wrong.map(|text| own.wrong.get_or_insert((text, now))) {
-            Some((text, since)) if now.since(*since) >= grace::CONSENSUS_LAG => {
-                Err(("consensus", text.clone()))
-            }
-            _ => Ok(()),
-        }
+        standing::check(&reading).map_err(|text| ("standing", text))
     }
 
     fn follow(
@@ -127,23 +119,11 @@ impl StatusChecker {
         seen: Seen<'_>,
         cluster: &Cluster,
     ) -> Result<(), (&'static str, String)> {
-        // If all servers crash before they apply a refusal, it is only ever replayed.
-        if let Some(Fact::ClientRefused { client, server }) = seen.fact() {
-            self.refused.entry(*server).or_default().insert(*client);
-        }
         match seen {
             Seen::Configured(config) if !subject.liar => {
                 self.has_roster_floor |=
                     matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
                 self.processes.insert(subject.node, Process::new(subject, config));
-            }
-            Seen::Fact(Fact::AggregateForwarded { round, .. }) if cluster.is_simulated() => {
-                self.forwarded.insert(*round);
-                let is_own = |it: &&Opening| (it.round, it.aggregator) == (*round, subject.peer);
-                let mut logs = self.openings.values().filter(is_own).map(|it| (it.log, now));
-                if let Some(own) = self.processes.get_mut(&subject.node) {
-                    own.forwarded = logs.next().filter(|_| logs.next().is_none());
-                }
             }
             // A server that changes its log starts again within its process, and a stopping node reports nothing new.
             Seen::Started(_)
@@ -175,7 +155,9 @@ impl StatusChecker {
             if cluster.has_had_byzantine_node() { Duration::MAX } else { self.finished.period_max() };
         own.progress.see(now, seen).map_err(|text| ("progress", text))?;
         match seen {
-            Seen::Fact(Fact::Stalled { causes }) if subject.role != Role::Server => {
+            Seen::Fact(Fact::Stalled { causes })
+                if subject.role != Role::Server && !cluster.has_overlap(now) =>
+            {
                 let causes = causes.iter().map(|it| (&*it.cause, BTreeSet::from_iter(it.peers.clone())));
                 causes::check_links(own, &causes.collect()).map_err(|text| ("causes", text))
             }

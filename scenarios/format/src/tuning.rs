@@ -28,6 +28,8 @@ pub const KEEP_ROUNDS: &str = "keep_rounds";
 pub const READER_QUEUE: &str = "reader_queue";
 /// The readers' and members' `--archive-wait`, in seconds.
 pub const ARCHIVE_WAIT: &str = "archive_wait_s";
+/// The members' `--keep`, in seconds.
+pub const MEMBER_KEEP: &str = "member_keep_s";
 /// How many bytes beside a vector the message of an untrusted peer may have.
 pub const MESSAGE_OVERHEAD: &str = "message_overhead";
 /// Its least value, which is enough for every message of a client.
@@ -41,6 +43,7 @@ pub fn all() -> impl Iterator<Item = (&'static str, u64, u64)> {
         (READER_QUEUE, 2, 4_096),
         (MESSAGE_OVERHEAD, MESSAGE_OVERHEAD_MIN, 16 << 10),
         (ARCHIVE_WAIT, 45, 600),
+        (MEMBER_KEEP, 10, 86_400),
     ])
 }
 

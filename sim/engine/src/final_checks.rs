@@ -1,6 +1,6 @@
 //! The checks that end every run.
 //!
-//! 1. `delivery`: each instance delivers a new message.
+//! 1. `delivery`: each instance delivers a new message. `attendance`: every entitled client is in its rounds.
 //! 2. `offers`: the nodes know which operators lack a change.
 //! 3. `lasting_causes`: no node keeps reporting a stall cause.
 //! 4. [`leftovers`]: the procedure has left nothing behind, and has lost no log.
@@ -16,6 +16,7 @@ use crate::leftovers::{self, Note, Survey};
 use crate::run::Run;
 use crate::site::Site;
 
+mod attendance;
 mod declarations;
 mod delivery;
 mod lasting_causes;
@@ -40,6 +41,7 @@ pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         // The check of delivery adds messages of its own.
         notes.extend(delivery::losses(run.cluster.observed().totals(), declared));
         delivery::check(run).await?;
+        attendance::check(run, declared).await?;
         offers::check(run).await?;
         causes = lasting_causes::find(run, declared).await?;
         if is_procedure {

@@ -41,6 +41,9 @@ use super::remains::Remains;
 /// The shortest time between two checks of a node's page of metrics. A wrong counter stays wrong.
 const SCRAPE_INTERVAL: Duration = Duration::from_secs(15);
 
+/// The name of the fault of a frozen node.
+const PAUSE: &str = "a pause";
+
 /// The event collector. Clones share the same state.
 #[derive(Clone, Debug)]
 pub(super) struct Collector(Arc<Mutex<State>>);
@@ -186,6 +189,10 @@ impl Collector {
         self.state().nodes.get(node).is_some_and(|known| !known.link_faults.is_empty())
     }
 
+    pub(super) fn is_paused(&self, node: NodeId) -> bool {
+        self.state().nodes.get(node).is_some_and(|known| known.link_faults.contains(PAUSE))
+    }
+
     /// Records that a fault starts or stops affecting a node.
     pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();
@@ -204,7 +211,7 @@ impl Collector {
 
     /// Records that a process is frozen, or runs again.
     pub(super) fn paused(&self, node: NodeId, now: Time, over: bool) {
-        self.hindered(node, now, "a pause", over);
+        self.hindered(node, now, PAUSE, over);
         self.look(node, now, Seen::Paused { over });
     }
 

@@ -78,10 +78,6 @@ impl Tap for Expanding {
         self.inner.throttled(by);
     }
 
-    fn overflowed(&self, to: PeerId) {
-        self.inner.overflowed(to);
-    }
-
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         let full = self.expand(channel, message, &mut lock(&self.peers).entry(from).or_default().received);
         self.inner.receives(from, channel, full.as_ref().unwrap_or(message))

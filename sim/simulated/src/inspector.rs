@@ -82,10 +82,6 @@ impl Tap for Inspector {
         self.behind.throttled(by);
     }
 
-    fn overflowed(&self, to: PeerId) {
-        self.behind.overflowed(to);
-    }
-
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {
         if matches!(channel, Channel::Consensus | Channel::Bulk)
             && let Ok(Frame::Request(number, request)) = decode_frame(message)

@@ -52,7 +52,7 @@ impl Machines {
     }
 }
 
-/// Wraps the tap of a server's process.
+/// Wraps the tap of a process.
 pub(super) struct Withholding {
     pub(super) late: LateSignatures,
     pub(super) inner: Arc<dyn Tap>,
@@ -82,10 +82,6 @@ impl Tap for Withholding {
 
     fn throttled(&self, by: PeerId) {
         self.inner.throttled(by);
-    }
-
-    fn overflowed(&self, to: PeerId) {
-        self.inner.overflowed(to);
     }
 
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool {

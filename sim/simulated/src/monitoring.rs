@@ -39,6 +39,7 @@ impl Machines {
             return;
         }
         self.gauged_at = self.simulation.now();
+        self.maintain_members();
         self.queried = (self.queried + 1) % self.cast.len();
         for (node, machine) in self.machines.iter_mut().enumerate() {
             if machine.handle.is_some() && !self.collector.has_fault(node) {
@@ -70,6 +71,17 @@ impl Machines {
         if self.is_hardened {
             self.query(self.queried);
         }
+    }
+
+    /// Reads a node's status at once, as a health check does that has waited for it to resume.
+    pub(super) fn read_status(&self, node: NodeId) {
+        let Some(handle) = self.get(node).handle.clone() else { return };
+        let collector = self.collector.clone();
+        madsim::task::spawn(async move {
+            let view = handle.view().await?;
+            collector.look(node, now(), Seen::Status(&view));
+            Some(())
+        });
     }
 
     fn query(&self, node: NodeId) {

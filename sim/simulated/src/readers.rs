@@ -150,6 +150,18 @@ impl Machines {
         }
     }
 
+    /// Lets the messages of each running member expire, and shows the properties what it then lists.
+    pub(super) fn maintain_members(&self) {
+        for (node, machine) in self.machines.iter().enumerate() {
+            let mut progress = lock(&machine.progress);
+            let Progress { member: Some(member), feed: Some(feed), .. } = &mut *progress else { continue };
+            if self.is_up(node) && !self.collector.is_paused(node) {
+                member.maintain(self.sizes.member_keep, !feed.is_behind(), !machine.host.platter().is_full());
+                self.collector.look(node, now(), Seen::Read(&Read::Lists(&member.list())));
+            }
+        }
+    }
+
     /// Shows the properties what each archive has stored, and what each member lists.
     pub(super) fn show_archives(&self) {
         for (node, machine) in self.machines.iter().enumerate() {

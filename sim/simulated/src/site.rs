@@ -213,6 +213,7 @@ impl Site for Machines {
         }
         self.collector.paused(node, self.simulation.now(), true);
         self.get_mut(node).host.resume();
+        self.read_status(node);
     }
 
     fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool {

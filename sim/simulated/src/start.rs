@@ -273,6 +273,7 @@ impl Machines {
     /// The message interceptor between a new process and the network.
     fn tap(&self, node: NodeId, is_private: bool, leaking: Option<Arc<Leaking>>) -> Arc<dyn Tap> {
         let behind = self.planted.tap(self.index(node), self.get(node).liar.tap());
+        let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });
         let (collector, liar) = (self.collector.clone(), self.get(node).liar.clone());
         let role = self.cast.get(node).role;
         let behind = Arc::new(Observed { collector, node, role, is_private, liar, inner: behind });
@@ -282,7 +283,6 @@ impl Machines {
         match (leaking, role) {
             (Some(leaking), _) => leaking,
             (None, Role::Server) => {
-                let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });
                 Arc::new(Inspector::new(self.collector.clone(), node, self.cast.peer(node), behind))
             }
             (None, Role::Client | Role::Aggregator) => behind,

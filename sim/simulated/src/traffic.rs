@@ -1,4 +1,4 @@
-//! Counts what a node sends. Shows the properties a client's protocol messages, a node's forged records, and what passes
+//! Counts what a node sends. Shows the properties its protocol messages, its forged records, and what passes
 //! its control channel once a node of the run forges.
 
 use std::sync::Arc;
@@ -58,7 +58,7 @@ fn tells_of_rounds(channel: Channel, message: &Bytes) -> bool {
 impl Tap for Observed {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.collector.activity(|activity| activity.sent(self.node, &to, channel, &message));
-        if self.role == Role::Client && channel == Channel::Protocol {
+        if channel == Channel::Protocol {
             self.collector.look(self.node, now(), Seen::Transmits { to, bytes: &message });
         }
         if self.is_private && self.role != Role::Client && tells_of_rounds(channel, &message) {
@@ -88,10 +88,6 @@ impl Tap for Observed {
 
     fn throttled(&self, by: PeerId) {
         self.collector.look(self.node, now(), Seen::Throttled(by));
-    }
-
-    fn overflowed(&self, to: PeerId) {
-        self.collector.look(self.node, now(), Seen::Overflowed(to));
     }
 
     fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {

@@ -18,4 +18,5 @@ mod relays;
 mod servers;
 mod services;
 mod statements;
+mod statuses;
 mod testbed;

@@ -84,9 +84,9 @@ pub(crate) const AGGREGATOR_RECOVERY: Duration = Duration::from_secs(12);
 /// How long two aggregators may take to find each other, and to compare and exchange their files (`reading`).
 pub(crate) const HISTORY_EXCHANGE: Duration = Duration::from_secs(30);
 
-/// How long a server may show another leader or membership than it has logged. It logs a membership once it is applied
-/// (`status`).
-pub(crate) const CONSENSUS_LAG: Duration = Duration::from_secs(4);
+/// How long after overlapping disturbances a node may still report any of their causes: dead links end, and are dialed again
+/// (`status`, `blame`).
+pub(crate) const HEALING: Duration = Duration::from_secs(20);
 
 /// How long after a change anywhere the aggregator may still count a client that has left: its link and its registration
 /// expire (`status`).

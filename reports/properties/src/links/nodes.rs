@@ -1,10 +1,9 @@
-//! What the rules of the `links` property know of each node: its process, its faults and its statements.
+//! What the rules of the `links` property know of each node: its process and its faults.
 
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
-use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
@@ -29,10 +28,7 @@ pub(super) struct Processes {
     pub(super) processes: LiteMap<usize, Process>,
     /// By identity: its node, or `None` once it has run on two.
     homes: BTreeMap<PeerId, Option<usize>>,
-    machines: LiteMap<usize, Machine>,
     pub(super) relays: BTreeSet<PeerId>,
-    /// The newest statement of each operator.
-    newest: LiteMap<PeerId, u64>,
 }
 
 #[derive(Debug)]
@@ -44,17 +40,6 @@ pub(super) struct Process {
     /// Since when it dials and takes connections.
     up_since: Time,
     attests: bool,
-    reads: bool,
-    /// The operators of its descriptor, and when it last accepted one of their statements.
-    operators: Vec<PeerId>,
-    accepted_at: Option<Time>,
-}
-
-/// What outlasts a process.
-#[derive(Debug, Default)]
-struct Machine {
-    /// The newest statement of each operator that it has stored.
-    stored: LiteMap<PeerId, u64>,
 }
 
 impl Processes {
@@ -71,9 +56,6 @@ impl Processes {
                     role,
                     up_since: Time::NEVER,
                     attests: false,
-                    reads: start.reads,
-                    operators: Vec::new(),
-                    accepted_at: None,
                 };
                 if !subject.liar && !start.is_opaque {
                     self.processes.insert(node, process);
@@ -88,30 +70,8 @@ impl Processes {
                 self.change(node, |process| process.up_since = Time::NEVER);
             }
             Seen::Step(Step::Relay(_)) => _ = self.relays.insert(peer),
-            Seen::Declared(statement) => raise(&mut self.newest, statement),
-            Seen::Described { operators, .. } => {
-                for statement in operators.statements() {
-                    raise(&mut self.newest, statement);
-                    raise(&mut self.machine(node).stored, statement);
-                    self.change(node, |process| process.operators.push(statement.operator));
-                }
-            }
-            Seen::Fact(Fact::StatementAccepted { operator, sequence, .. }) => {
-                self.machine(node).stored.insert(*operator, *sequence);
-                self.change(node, |process| process.accepted_at = Some(now));
-            }
-            Seen::KeptStatements(kept) => {
-                let stored = &mut self.machine(node).stored;
-                stored.clear();
-                kept.iter().for_each(|statement| raise(stored, statement));
-            }
-            Seen::DiskLost => self.machine(node).stored.clear(),
             _ => {}
         }
-    }
-
-    fn machine(&mut self, node: usize) -> &mut Machine {
-        self.machines.entry(node).or_default()
     }
 
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Process)) {
@@ -132,33 +92,11 @@ impl Nodes<'_> {
     pub(super) fn ready_since(&self, process: &Process) -> Time {
         let recovered_at = self.cluster.connections_recovered_at(process.node);
         let ready = self.healthy_since(process).max(process.up_since).max(recovered_at);
-        if self.is_untampered_since(process, Time::NEVER) { ready } else { Time::NEVER }
-    }
-
-    /// Whether no fault has dropped, changed or added messages of a process since this time.
-    pub(super) fn is_untampered_since(&self, process: &Process, since: Time) -> bool {
-        self.cluster.is_untampered_since(process.node, since)
-    }
-
-    /// Whether a process may have discarded messages since this time. A reader does so while a peer claims to have
-    /// newer statements, which only a dishonest peer does if there are none.
-    pub(super) fn may_have_discarded(&self, process: &Process, since: Time) -> bool {
-        let stored = |operator| self.tracked.machines.get(&process.node)?.stored.get(operator);
-        let is_behind =
-            process.operators.iter().any(|operator| stored(operator) < self.tracked.newest.get(operator));
-        let is_misled = self.cluster.has_had_byzantine_node() || self.cluster.has_had_tampering();
-        process.reads
-            && !process.operators.is_empty()
-            && (is_behind || is_misled || process.accepted_at >= Some(since))
+        if self.cluster.is_untampered(process.node) { ready } else { Time::NEVER }
     }
 
     /// Since when a process has run without a fault.
     pub(super) fn healthy_since(&self, process: &Process) -> Time {
         self.cluster.healthy_since(process.node)
     }
-}
-
-fn raise(sequences: &mut LiteMap<PeerId, u64>, statement: &Statement) {
-    let known = sequences.entry(statement.operator).or_default();
-    *known = statement.declares.sequence.max(*known);
 }

@@ -153,6 +153,12 @@ impl Told {
         self.held = Some((self.shown_by, live, place));
     }
 
+    /// Whether a header has all the countersignatures that the client requires.
+    fn is_shown(&self, live: &LiveHeader) -> bool {
+        let covered = live.signatures.iter().map(Signed::signed_digest);
+        self.required.as_ref().is_none_or(|shown| shown.confirm(Kind::Header, &live.header, covered))
+    }
+
     /// Takes the held header, to be considered again.
     fn take_held(&mut self) -> Option<(LiveHeader, Option<Proof>)> {
         let (from, live, place) = self.held.take()?;
@@ -302,7 +308,9 @@ impl Client {
                 if let (Some(required), Exchange::Signatures(set)) = (&mut told.required, &**exchange) {
                     required.add(set, is_reliable);
                     self.disclaimed(&[]);
-                    return Ok(self.told.take_held());
+                    let is_complete =
+                        self.told.held.as_ref().is_some_and(|(_, live, _)| self.told.is_shown(live));
+                    return Ok(if is_complete { self.told.take_held() } else { None });
                 }
             }
             Input::ServerJudged { server, admitted } => {
@@ -455,8 +463,8 @@ impl Client {
             return Err(Broken::from("a server has not presented attestation evidence"));
         }
         (self.evidence.wait, self.told.held) = (None, None);
-        let covered = live.signatures.iter().map(Signed::signed_digest);
-        if self.told.required.as_ref().is_some_and(|shown| !shown.confirm(Kind::Header, &header, covered)) {
+        if !self.told.is_shown(&live) {
+            self.told.hold(live, place, turn.now);
             return Err(Broken::from("part of the roster has not countersigned"));
         }
         self.trust(&header, digest, turn.now);

@@ -50,7 +50,7 @@ pub enum Read<'a> {
     },
     /// A member that has read nothing yet begins at this round.
     StartsAt(LogId, Round),
-    /// A member's list, when it starts and when the run ends.
+    /// A member's list, when it starts, every few seconds and when the run ends.
     Lists(&'a MemberList),
     /// The reader reports that this log comes next.
     Enters(LogId),
@@ -103,6 +103,8 @@ pub struct MemberList {
     pub marks: Vec<(LogId, Range<Round>)>,
     /// The round of each log up to which it will not read again, with the current log last.
     pub positions: Vec<(LogId, Round)>,
+    /// Its entries from before this time have expired. `None` if the run is not that old yet.
+    pub kept_since: Option<Time>,
     /// Whether a new process has just read it from its file.
     pub is_restored: bool,
 }

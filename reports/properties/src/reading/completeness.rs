@@ -37,6 +37,7 @@ pub(super) struct Completeness {
 struct TrueRecord {
     digest: Digest,
     servers: Vec<PeerId>,
+    finalized_at: Time,
     /// When a server first had all its signatures, or `Time::NEVER`.
     confirmed_at: Time,
 }
@@ -53,6 +54,8 @@ struct NodeState {
     kept_rounds: Option<u64>,
     /// The records that any of a member's processes has delivered.
     delivered: BTreeSet<Place>,
+    /// Those of them that none has delivered as confirmed.
+    provisional: BTreeSet<Place>,
     /// The records that a member has fetched after it had reported them as a gap. That does not excuse the gap.
     recovered: BTreeSet<Place>,
     /// The log that a member reads, and the first round that it has not reached.
@@ -117,6 +120,7 @@ impl Completeness {
                 let record = TrueRecord {
                     digest: end.record,
                     servers: end.servers.clone(),
+                    finalized_at: now,
                     confirmed_at: Time::NEVER,
                 };
                 self.records.insert(self.newest, record);
@@ -150,6 +154,7 @@ impl Completeness {
             Seen::DiskLost => {
                 node.owed.clear();
                 node.delivered.clear();
+                node.provisional.clear();
                 node.recovered.clear();
                 node.gaps = Gaps::default();
             }
@@ -236,8 +241,14 @@ impl Completeness {
                 state.cursor = positions.last().map(|(log, round, _)| (*log, round.next()));
                 return;
             }
-            Read::Record { record, .. } => {
-                state.delivered.insert((record.log, record.round));
+            Read::Record { record, confirmed, .. } => {
+                let place = (record.log, record.round);
+                let is_new = state.delivered.insert(place);
+                if confirmed {
+                    state.provisional.remove(&place);
+                } else if is_new {
+                    state.provisional.insert(place);
+                }
                 // A newcomer begins with the oldest record.
                 let next =
                     state.cursor.filter(|(log, _)| *log == record.log).map_or(Round(1), |(_, next)| next);
@@ -386,6 +397,16 @@ impl Completeness {
             ));
         }
 
+        let is_owed = |place: &&Place| {
+            let is_old = |record: &TrueRecord| now.since(record.confirmed_at) >= grace::HISTORY_EXCHANGE;
+            self.records.get(place).is_some_and(is_old) && self.is_recoverable(now, member, place)
+        };
+        if let Some((_, round)) = state.provisional.difference(&state.recovered).find(is_owed) {
+            return Err(format!(
+                "has {round} only as provisional, although the histories have all its signatures"
+            ));
+        }
+
         // One hole can hold it up for its waiting time.
         let patience = member.wait + grace::HISTORY_EXCHANGE;
         let is_calm = self.nodes.values().all(|node| {
@@ -404,12 +425,17 @@ impl Completeness {
         }
     }
 
+    pub(super) fn finalized_at(&self, place: &Place) -> Option<Time> {
+        self.records.get(place).map(|record| record.finalized_at)
+    }
+
     /// Frees the memory of all records so far, which are then not checked.
     pub(super) fn forget(&mut self) {
         self.records.clear();
         for (_, node) in &mut self.nodes {
             node.owed.clear();
             node.delivered.clear();
+            node.provisional.clear();
             node.recovered.clear();
             node.gaps = Gaps::default();
         }

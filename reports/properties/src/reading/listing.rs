@@ -1,13 +1,15 @@
 //! A member's list has each message of each confirmed record that was delivered to it exactly once, and marks whatever may
-//! be missing.
+//! be missing. A message stays for the member's period, and no longer.
 //!
 //! Messages are compared with the tree that the servers have signed, and holes are found from the records' hash chain.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::types::id::{Digest, LogId, Round};
+use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 
 use super::{Verdict, need};
@@ -16,6 +18,9 @@ use crate::observation::MemberList;
 /// The manual lets a list drop its oldest entries beyond 10,000 or 4 MiB. Notes and hexadecimal take some of that room.
 const MESSAGES_KEPT: usize = 5_000;
 const BYTES_KEPT: usize = 1 << 20;
+
+/// A list dates its entries in whole seconds.
+const ROUNDING: Duration = Duration::from_secs(1);
 
 /// The confirmed records that any process of one member has received.
 #[derive(Debug, Default)]
@@ -29,6 +34,7 @@ pub(super) struct Listing {
 struct Received {
     /// How many records came before it.
     index: usize,
+    at: Time,
     digest: Digest,
     previous: Digest,
     messages: Tree,
@@ -37,19 +43,20 @@ struct Received {
 }
 
 impl Listing {
-    pub(super) fn receive(&mut self, record: &Record) {
-        self.add(record, false);
+    pub(super) fn receive(&mut self, now: Time, record: &Record) {
+        self.add(now, record, false);
     }
 
-    pub(super) fn recover(&mut self, record: &Record) {
-        self.add(record, true);
+    pub(super) fn recover(&mut self, now: Time, record: &Record) {
+        self.add(now, record, true);
     }
 
-    fn add(&mut self, record: &Record, is_recovered: bool) {
+    fn add(&mut self, now: Time, record: &Record, is_recovered: bool) {
         let index = self.received;
         self.received += 1;
         let received = Received {
             index,
+            at: now,
             digest: record.digest(),
             previous: record.previous,
             messages: record.messages,
@@ -72,14 +79,33 @@ impl Listing {
         }
     }
 
-    /// `last_round` gives the true end of a log, if it is known.
-    pub(super) fn check(&self, list: &MemberList, last_round: impl Fn(LogId) -> Option<Round>) -> Verdict {
+    /// `last_round` gives the true end of a log, and `finalized_at` the time of a round, if these are known.
+    pub(super) fn check(
+        &self,
+        list: &MemberList,
+        last_round: impl Fn(LogId) -> Option<Round>,
+        finalized_at: impl Fn(&(LogId, Round)) -> Option<Time>,
+    ) -> Verdict {
         if let Some((_, round)) = list.messages.keys().find(|place| !self.records.contains_key(place)) {
             return Err(("list", format!("lists messages of {round}, which it has not confirmed")));
         }
 
+        let is_expired =
+            |place: &&(LogId, Round)| Some(self.records[place].at.after(ROUNDING)) < list.kept_since;
+        if let Some((_, round)) = list.messages.keys().find(is_expired) {
+            return Err(("list", format!("still lists messages of {round}, which have expired")));
+        }
+
+        // A member can have seen a round at any time since it was finalized.
+        let may_be_expired = |place: &(LogId, Round)| {
+            list.kept_since
+                .is_some_and(|since| finalized_at(place).is_none_or(|at| at <= since.after(ROUNDING)))
+        };
         let first_kept = self.first_kept(list);
         for (place, record) in self.records.iter().filter(|(_, record)| record.index >= first_kept) {
+            if may_be_expired(place) && !list.messages.contains_key(place) {
+                continue;
+            }
             let listed = list.messages.get(place).into_iter().flatten().map(Vec::as_slice);
             need(Tree::of(listed) == record.messages, "list", || {
                 format!("does not list each message of {} exactly once", place.1)
@@ -94,6 +120,7 @@ impl Listing {
                 is_kept = record.index >= first_kept;
                 if let Some((last, digest)) = before
                     && is_kept
+                    && !may_be_expired(&(log, last))
                     && record.previous != digest
                 {
                     check_marked(list, log, last.next()..round)?;
@@ -105,6 +132,7 @@ impl Listing {
             if let Some(last) = last_round(log)
                 && has_left
                 && is_kept
+                && !may_be_expired(&(log, position))
             {
                 check_marked(list, log, position.next()..last.next())?;
             }
@@ -142,12 +170,31 @@ mod tests {
     fn a_message_is_listed_exactly_once() {
         let record = Record { messages: Tree::of([&b"hello"[..]]), ..record(1, Digest::default()).0 };
         let mut listing = Listing::default();
-        listing.receive(&record);
+        listing.receive(Time(0), &record);
         for copies in 0..3 {
             let messages = [((record.log, record.round), vec![b"hello".to_vec(); copies])].into();
             let list = MemberList { messages, ..MemberList::default() };
-            assert_eq!(listing.check(&list, |_| None).is_ok(), copies == 1);
-            assert!(Listing::default().check(&list, |_| None).is_err());
+            assert_eq!(listing.check(&list, |_| None, |_| None).is_ok(), copies == 1);
+            assert!(Listing::default().check(&list, |_| None, |_| None).is_err());
+        }
+    }
+
+    #[test]
+    fn a_message_is_listed_until_it_expires_and_no_longer() {
+        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
+        let record = Record { messages: Tree::of([&b"hello"[..]]), ..record(1, Digest::default()).0 };
+        let mut listing = Listing::default();
+        listing.receive(at(20), &record);
+        for (kept_since, must_be_listed) in [(at(10), true), (at(30), false)] {
+            for is_listed in [false, true] {
+                let mut list = MemberList { kept_since: Some(kept_since), ..MemberList::default() };
+                list.messages
+                    .extend(is_listed.then(|| ((record.log, record.round), vec![b"hello".to_vec()])));
+                assert_eq!(
+                    listing.check(&list, |_| None, |_| Some(at(19))).is_ok(),
+                    is_listed == must_be_listed
+                );
+            }
         }
     }
 
@@ -155,8 +202,10 @@ mod tests {
     fn a_hole_and_an_unread_end_each_need_a_mark() {
         let mut listing = Listing::default();
         for round in [1, 3] {
-            listing
-                .receive(&Record { messages: Tree::of([&b""[..]; 0]), ..record(round, Digest([7; 32])).0 });
+            listing.receive(
+                Time(0),
+                &Record { messages: Tree::of([&b""[..]; 0]), ..record(round, Digest([7; 32])).0 },
+            );
         }
         let log = listing.first_log.expect("it has records");
         for (marked, holds) in [(&[2, 4][..], true), (&[2], false), (&[4], false)] {
@@ -165,7 +214,7 @@ mod tests {
                 positions: vec![(log, Round(3)), (LogId([99; 32]), Round(1))],
                 ..MemberList::default()
             };
-            assert_eq!(listing.check(&list, |_| Some(Round(4))).is_ok(), holds, "{marked:?}");
+            assert_eq!(listing.check(&list, |_| Some(Round(4)), |_| None).is_ok(), holds, "{marked:?}");
         }
     }
 }

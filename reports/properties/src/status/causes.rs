@@ -9,9 +9,8 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_link::config::{Part, ServerPart};
 use zipnet_link::status::{Cause, causes};
 
-use super::fields::RELINKED;
 use super::process::{Process, Stage};
-use super::{Matters, Reading, matters, same};
+use super::{Matters, RELINKED, Reading, matters, same};
 
 /// The causes that are reported alone, or that replace others.
 const HIDING: [&str; 6] =
@@ -147,8 +146,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         }
     }
     let is_stalled = own.progress.is_stalled(now) == Some(true);
-    // The voters that a new disk has received so far say nothing about the majority of today's voters. `fields` checks
-    // that they are outdated.
+    // The voters that a new disk has received so far say nothing about the majority of today's voters.
     let is_catching_up = view.old_disks.contains(me) && view.voters_are_outdated && !view.leader_is_silent;
     if !has_quorum && !is_catching_up && (is_stalled || view.leader.is_none()) {
         has_one(shown, &["no-quorum"])?;

@@ -9,9 +9,8 @@ use std::collections::BTreeSet;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_link::config::{AggregatorPart, ClientPart, Part, ServerPart};
 
-use super::fields::RELINKED;
 use super::process::Process;
-use super::{Matters, Reading, is_overdue, matters, same};
+use super::{Matters, RELINKED, Reading, is_overdue, matters, same};
 
 /// The notes of a server that follow from its view alone.
 const OF_SERVER_VIEW: [&str; 6] = [

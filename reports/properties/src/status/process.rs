@@ -3,10 +3,9 @@
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use litemap::LiteMap;
 use zipnet_core::committee::RECORDS_KEPT;
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
+use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Refusal};
@@ -42,65 +41,34 @@ pub(super) struct Process {
     pub(super) relinked_at: Time,
     /// The same for each of these peers.
     link_changes: BTreeMap<PeerId, Time>,
+    /// When its leader last changed, or it last refused a message.
+    pub(super) doubted_at: Time,
     /// The peers whose evidence it has rejected, or that have rejected its own.
     pub(super) unattested: BTreeSet<PeerId>,
     pub(super) progress: Progress,
     /// The aggregator that its operator has last approved.
     pub(super) approved: Option<PeerId>,
-    /// Whether the log has a registration of this process.
-    pub(super) has_registered: bool,
-    pub(super) store: Option<StoreId>,
-    pub(super) leader: Option<PeerId>,
-    /// When it logged that leader, and when it last appended entries.
-    pub(super) led_at: Time,
-    pub(super) appended_at: Option<Time>,
-    pub(super) members: Option<Members>,
     pub(super) applied: Applied,
-    /// The last round for which it has sealed an envelope or forwarded an aggregate.
+    /// The last round for which it has sealed an envelope.
     pub(super) contributed: Option<Round>,
-    /// The log of an aggregator's last aggregate, if only one log can have had that round, and when it was sent.
-    pub(super) forwarded: Option<(LogId, Time)>,
     pub(super) noise: Noise,
-    /// The log of the last envelope, or of the last record that it has seen.
-    pub(super) log: Option<LogId>,
-    /// Whether a client has followed a header since it last sealed. If there are several logs, it may be in another one.
-    pub(super) may_have_left_log: bool,
-    /// The records that it has seen last, oldest first, and whether each was confirmed.
-    pub(super) records: Vec<(Digest, bool)>,
+    /// The records that it has logged as confirmed.
+    pub(super) confirmed: BTreeSet<Digest>,
     /// Why a client has declined a header since it last sealed.
     pub(super) declined: Option<Refused>,
     /// Whether a client was told since it last sealed that it is refused.
     pub(super) is_barred: bool,
-    /// What was wrong about consensus in its last status, and since when.
-    pub(super) wrong: Option<(String, Time)>,
-}
-
-/// A Raft membership.
-#[derive(Debug)]
-pub(super) struct Members {
-    pub(super) voters: BTreeSet<(PeerId, StoreId)>,
-    pub(super) learners: BTreeSet<PeerId>,
-    pub(super) is_joint: bool,
 }
 
 /// What a server has applied since its start or its last snapshot. The log may hold more.
 #[derive(Debug, Default)]
 pub(super) struct Applied {
     pub(super) aggregator: Option<PeerId>,
-    pub(super) clients: Option<u32>,
-    /// The standing of each server, as a status spells it.
-    pub(super) standings: LiteMap<PeerId, &'static str>,
     /// The last round that was opened, and those that were abandoned since one was finalized.
     pub(super) round: Option<Opening>,
     pub(super) abandoned: Vec<Opening>,
     /// How many registered clients each record that a server keeps lacks, newest first. `None` for a repeat.
     pub(super) missed: Vec<Option<u32>>,
-    /// Whether it started with an empty log, and has taken no snapshot from another server.
-    pub(super) has_whole_log: bool,
-    /// The first round that it saw open.
-    pub(super) first_round: Option<Round>,
-    /// By server and client: the last round that had opened before the latest refusal, or 0 if it saw none.
-    pub(super) refusals: BTreeMap<(PeerId, PeerId), Round>,
     /// Whether the next opening is that of a repeat.
     opens_repeat: bool,
 }
@@ -108,12 +76,10 @@ pub(super) struct Applied {
 /// A round, and how far it has come.
 #[derive(Clone, Debug)]
 pub(super) struct Opening {
-    pub(super) log: LogId,
     pub(super) round: Round,
     pub(super) roster: Vec<PeerId>,
     /// The number of registered clients. `None` for a repeat, whose header names the registry of its first round.
     pub(super) clients: Option<u32>,
-    pub(super) floor: u32,
     pub(super) aggregator: PeerId,
     pub(super) stage: Stage,
     pub(super) partials: BTreeSet<PeerId>,
@@ -130,16 +96,13 @@ pub(super) enum Stage {
 
 impl Opening {
     pub(super) fn of(fact: &Fact) -> Option<Self> {
-        let Fact::RoundOpened { log, round, servers, clients, min_participants, aggregator, .. } = fact
-        else {
+        let Fact::RoundOpened { round, servers, clients, aggregator, .. } = fact else {
             return None;
         };
         Some(Self {
-            log: *log,
             round: *round,
             roster: servers.clone(),
             clients: Some(*clients),
-            floor: *min_participants,
             aggregator: *aggregator,
             stage: Stage::Signatures,
             partials: BTreeSet::new(),
@@ -171,25 +134,16 @@ impl Process {
             links: BTreeMap::new(),
             relinked_at: Time::default(),
             link_changes: BTreeMap::new(),
+            doubted_at: Time::default(),
             unattested: BTreeSet::new(),
             progress: Progress::new(config),
             approved: None,
-            has_registered: false,
-            store: None,
-            leader: None,
-            led_at: Time::default(),
-            appended_at: None,
-            members: None,
             applied: Applied::default(),
             contributed: None,
-            forwarded: None,
             noise: Noise::new(config.build.params),
-            log: None,
-            may_have_left_log: false,
-            records: Vec::new(),
+            confirmed: BTreeSet::new(),
             declined: None,
             is_barred: false,
-            wrong: None,
         }
     }
 
@@ -197,7 +151,6 @@ impl Process {
         match seen {
             _ if seen.is_fault_change() => self.was_hindered = true,
             Seen::WallClockJumps(_) => self.clock_jumped_at = Some(now),
-            Seen::Fact(Fact::ServerRegistered { server, .. }) => self.has_registered |= *server == self.peer,
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)
             }
@@ -229,42 +182,14 @@ impl Process {
             | Fact::RefusedByPeer { peer, reason: Refusal::Attestation } => {
                 self.unattested.insert(*peer);
             }
-            Fact::Opened { store, last_log, .. } => {
-                self.store = Some(*store);
-                self.applied.has_whole_log = last_log.is_none();
+            Fact::Sealed { round, .. } => {
+                self.contributed = Some(*round);
+                self.declined = None;
+                self.is_barred = false;
             }
-            Fact::Leader { leader, .. } => (self.leader, self.led_at) = (*leader, now),
-            Fact::Appended { .. } => self.appended_at = Some(now),
-            Fact::MembersChanged { voters, stores, learners, joint, .. } => {
-                self.members = Some(Members {
-                    voters: voters.iter().copied().zip(stores.iter().copied()).collect(),
-                    learners: learners.iter().copied().collect(),
-                    is_joint: *joint,
-                });
-            }
-            Fact::Sealed { log, round, .. } => {
-                (self.log, self.contributed) = (Some(*log), Some(*round));
-                (self.declined, self.is_barred, self.may_have_left_log) = (None, false, false);
-            }
-            Fact::AggregateForwarded { round, .. } => self.contributed = Some(*round),
-            Fact::RecordSeen { log, .. } if matches!(self.part, Part::Reader(_)) => self.log = Some(*log),
-            Fact::RecordSeen { record, confirmed, .. } => {
-                self.records.retain(|(seen, _)| seen != record);
-                self.records.push((*record, *confirmed));
-                self.records.drain(..self.records.len().saturating_sub(RECORDS_KEPT));
-            }
-            Fact::HeaderUntrusted { reason, .. } => {
-                self.declined = Some(*reason);
-                // With these reasons the header is valid, so the client follows its log, although it cannot seal.
-                self.may_have_left_log |= matches!(
-                    reason,
-                    Refused::RefusedClient
-                        | Refused::AlreadyPromised
-                        | Refused::WrongTime
-                        | Refused::TooMany
-                        | Refused::NotAggregator
-                );
-            }
+            Fact::RecordSeen { record, confirmed: true, .. } => _ = self.confirmed.insert(*record),
+            Fact::HeaderUntrusted { reason, .. } => self.declined = Some(*reason),
+            Fact::Leader { .. } | Fact::Refused { .. } => self.doubted_at = now,
             Fact::ClientBarred { .. } => self.is_barred = true,
             _ => self.applied.see(fact),
         }
@@ -293,22 +218,9 @@ impl Process {
 impl Applied {
     fn see(&mut self, fact: &Fact) {
         match (fact, &mut self.round) {
-            (Fact::Restored { clients, .. }, _) => {
-                let Self { has_whole_log, refusals, .. } = core::mem::take(self);
-                *self = Self { clients: Some(*clients), has_whole_log, refusals, ..Self::default() };
-            }
-            (Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
+            (Fact::Restored { .. } | Fact::SnapshotInstalled { .. }, _) => *self = Self::default(),
             (Fact::AggregatorRegistered { aggregator }, _) => self.aggregator = Some(*aggregator),
-            (Fact::ClientsChanged { clients, .. }, _) => self.clients = Some(*clients),
-            (Fact::ServerRegistered { server, .. }, _) => _ = self.standings.insert(*server, "registered"),
-            (Fact::ServerDeparted { server }, _) => _ = self.standings.insert(*server, "departed"),
-            (Fact::ServerLeaving { server }, _) => _ = self.standings.insert(*server, "leaving"),
-            (Fact::ServerRetired { server, .. }, _) => _ = self.standings.insert(*server, "retired"),
-            (Fact::ClientRefused { client, server }, last) => {
-                self.refusals.insert((*server, *client), last.as_ref().map_or(Round(0), |it| it.round));
-            }
-            (Fact::RoundOpened { aggregator, round: number, .. }, round) => {
-                self.first_round.get_or_insert(*number);
+            (Fact::RoundOpened { aggregator, .. }, round) => {
                 let is_repeat = core::mem::take(&mut self.opens_repeat);
                 *round =
                     Opening::of(fact).map(|it| Opening { clients: it.clients.filter(|_| !is_repeat), ..it });

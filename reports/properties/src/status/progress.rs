@@ -21,7 +21,7 @@ pub(super) const SLACK: Duration = Duration::from_millis(100);
 /// By how many of its own rounds a client's record may be late, and still count.
 const OWN_ROUNDS: usize = 16;
 /// The causes that a node logs even while rounds are finalized.
-pub(super) const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"];
+const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"];
 
 /// The rounds that a process has seen finalized while it took part.
 #[derive(Debug)]
@@ -155,12 +155,8 @@ impl Progress {
         }
     }
 
-    pub(super) const fn has_logged_stall(&self) -> bool {
-        self.stall.is_some()
-    }
-
     /// Whether the node's facts show its rounds.
-    pub(super) const fn is_known(&self) -> bool {
+    const fn is_known(&self) -> bool {
         !matches!(self.source, Source::Unseen)
     }
 

@@ -1,11 +1,11 @@
 //! Checks, for the `status` property, that a node is ready only if a round has really finished a moment ago, and a client
-//! only if it was in that round.
+//! only if it was in that round. Ages are in the simulator's time, whatever has happened to the node or to its clocks.
 
 use core::time::Duration;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use litemap::LiteMap;
-use zipnet_core::types::id::{LogId, PeerId, Role, Round};
+use zipnet_core::types::id::{LogId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
@@ -20,34 +20,26 @@ use crate::observation::{Seen, Subject};
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
 /// How long the news of a round may take to reach a node without any fault.
 const DELIVERY_MAX: Duration = Duration::from_secs(5);
+/// How long a fault can hold up a message without breaking its link. The receiver cannot tell that it has waited.
+const HELD_MAX: Duration = Duration::from_secs(10);
+/// How much of the time that one clock has missed the other can fail to show, because it counts whole seconds.
+const CLOCK_RESOLUTION: Duration = Duration::from_secs(2);
 /// How long an idle reader may take to look at its clocks.
 const IDLE_MAX: Duration = Duration::from_secs(8);
-const ROUNDS_KEPT: usize = 256;
 
 /// The rounds that have really finished.
 #[derive(Debug, Default)]
 pub(super) struct FinishedRounds {
-    /// Oldest first.
-    rounds: VecDeque<FinishedRound>,
-    /// The last time at which a fault was active, a server started, ended or rejected another's evidence, or a
-    /// Byzantine node acted.
+    /// The newest round of each log.
+    rounds: LiteMap<LogId, Round>,
+    /// When a server first applied the newest round of all.
+    newest_at: Option<Time>,
+    /// When a server last did so. One that has lagged tells the other roles of it only then.
+    announced_at: Option<Time>,
+    /// The last time at which a fault was active or a server ended.
     disturbed_at: Time,
     /// Every round period that a server has had.
     pub(super) periods: BTreeSet<Duration>,
-    /// Every server that has started.
-    servers: BTreeSet<PeerId>,
-    /// The last time at which a server was killed or exited.
-    server_ended_at: Option<Time>,
-    /// The last round in each node's status, and when the status first had it.
-    shown: LiteMap<usize, (Round, Time)>,
-}
-
-#[derive(Debug)]
-struct FinishedRound {
-    log: LogId,
-    round: Round,
-    /// When the first server applied it.
-    at: Time,
 }
 
 impl FinishedRounds {
@@ -55,125 +47,108 @@ impl FinishedRounds {
         self.periods.last().copied().unwrap_or_default()
     }
 
-    pub(super) fn live_log(&self) -> Option<LogId> {
-        self.rounds.back().map(|newest| newest.log)
-    }
-
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
-        let is_server = subject.role == Role::Server;
-        if is_server && seen.begins() {
-            self.servers.insert(subject.peer);
-        }
-
-        let is_disturbance = match seen {
-            Seen::Tampers { .. } => true,
-            // A record leaves the committee only once a leader has collected most of its signatures.
-            Seen::Killed | Seen::Exited { .. } | Seen::Started(_) => is_server,
-            // A manifest can cut the leader off, as a partition would.
-            Seen::Fact(Fact::EvidenceRejected { peer, .. }) => is_server && self.servers.contains(peer),
-            _ => seen.is_fault_change(),
-        };
-        if is_disturbance || cluster.has_faulty_node() || subject.liar {
+        let ends_server = subject.role == Role::Server && matches!(seen, Seen::Killed | Seen::Exited { .. });
+        if ends_server || cluster.has_faulty_node() {
             self.disturbed_at = now;
-        }
-        if is_server && matches!(seen, Seen::Killed | Seen::Exited { .. }) {
-            self.server_ended_at = Some(now);
         }
 
         if let Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) = seen.fact() {
-            let newest = self.rounds.iter().rfind(|known| known.log == end.log);
-            if newest.is_none_or(|newest| newest.round < end.round) {
-                self.rounds.push_back(FinishedRound { log: end.log, round: end.round, at: now });
+            let newest = self.rounds.entry(end.log).or_default();
+            if *newest < end.round {
+                *newest = end.round;
+                self.newest_at = Some(now);
             }
-            if self.rounds.len() > ROUNDS_KEPT {
-                self.rounds.pop_front();
+            if *newest == end.round && !matches!(seen, Seen::Fact(Fact::ReadAgain { .. })) {
+                self.announced_at = Some(now);
             }
         }
-
-        if let Seen::Configured(config) = seen {
-            if let Part::Server(part) = &config.part {
-                self.periods.insert(part.round_period);
-            }
-            self.shown.remove(&subject.node);
-        } else if let Seen::Status(view) = seen
-            && let Some(last) = view.finalized
-            && self.shown.get(&subject.node).is_none_or(|(round, _)| *round != last.round)
+        if let Seen::Configured(config) = seen
+            && let Part::Server(part) = &config.part
         {
-            self.shown.insert(subject.node, (last.round, now));
+            self.periods.insert(part.round_period);
         }
     }
 }
 
-pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
+/// Checks every "yes" of a status.
+pub(super) fn check_claims(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, view, status, own, .. } = *reading;
     if status.ready && own.progress.is_stalled(now) == Some(true) {
         return Err(format!("is ready, but {}", own.progress.age(now)));
     }
-    if let Part::Client(_) = own.part {
-        return check_client(reading);
+    match &own.part {
+        Part::Client(_) => check_client(reading),
+        _ if !status.ready => Ok(()),
+        Part::Server(part) => check_round(reading, part.round_period + part.round_deadline),
+        Part::Aggregator(_) | Part::Reader(_) => check_round(reading, view.patience.min(PATIENCE_MAX)),
     }
-    if status.ready {
-        return check_round(reading);
-    }
+}
+
+/// Checks that a node does not wait for evidence that it has.
+pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { now, node, view, status, own, all, .. } = *reading;
+    let causes = matters(&status.causes);
 
     let has_round = own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
     // News that was read just after a freeze may be as old as the freeze.
     let is_doubtful =
         view.finalized.is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
-    if has_round && !is_doubtful && matters(&status.causes).contains_key("awaiting-round") {
+    // So may news that a new link or a new leader brings.
+    let is_undated = now.since(own.relinked_at.max(own.doubted_at)) < PATIENCE_MIN + DELIVERY_MAX;
+    if has_round && !is_doubtful && !is_undated && causes.contains_key("awaiting-round") {
         return Err(format!("awaits a round, but {}", own.progress.age(now)));
+    }
+
+    let lacks_evidence = causes.contains_key("awaiting-inclusion") || causes.contains_key("unconfirmed");
+    let newest = all.truth.envelopes(node).iter().rfind(|envelope| envelope.is_in_record());
+    let has_evidence = newest.is_some_and(|newest| {
+        let age = now.since(newest.sealed_at) + SLACK;
+        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept(reading, age)
+    });
+    if lacks_evidence && has_evidence {
+        return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());
     }
     Ok(())
 }
 
-/// Checks the round on which the readiness of a node other than a client rests.
-fn check_round(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, node, view, own, all, .. } = *reading;
-    let finished = &all.finished;
-    let Some(&(round, shown_at)) = finished.shown.get(&node) else {
-        return Err("is ready, but has seen no round".to_owned());
+/// Checks that a round has finished within `age_max`, apart from the time that its news can take.
+fn check_round(reading: &Reading<'_>, age_max: Duration) -> Result<(), String> {
+    let finished = &reading.all.finished;
+    let is_server = matches!(reading.own.part, Part::Server(_));
+    let Some(newest_at) = finished.newest_at.max(finished.announced_at.filter(|_| !is_server)) else {
+        return Err("is ready, but no round has finished".to_owned());
     };
 
-    let age_max = match &own.part {
-        Part::Server(part) => part.round_period + part.round_deadline,
-        // A reader is shown no header, so it knows only when a record has arrived.
-        Part::Reader(_) => return Ok(()),
-        Part::Aggregator(_) | Part::Client(_) => view.patience.min(PATIENCE_MAX),
-    };
-    let Some(newest) = finished.rounds.back() else {
-        return Err(format!("is ready because of {round}, but no round has finished"));
-    };
-
-    // A leader's last message still reaches some followers after its end, and the others must await an election.
-    let has_lost_server = finished.server_ended_at.is_some_and(|at| at.after(DELIVERY_MAX) >= newest.at);
-
-    // A fault can delay the news of a round, but the node must then count from when it got the news.
-    let mut known_at = newest.at.after(DELIVERY_MAX);
-    if finished.disturbed_at >= newest.at || has_lost_server {
-        known_at = known_at.max(shown_at);
-    }
-    if measured_age(reading, known_at) > age_max + SLACK {
-        return Err(format!(
-            "is ready, but the last round finished {} s ago",
-            now.since(newest.at).as_secs()
-        ));
+    let may_be_held = finished.disturbed_at.after(DELIVERY_MAX) >= newest_at;
+    let delivery = if may_be_held { DELIVERY_MAX + HELD_MAX } else { DELIVERY_MAX };
+    let age = reading.now.since(newest_at);
+    if age > age_max + delivery + CLOCK_RESOLUTION {
+        return Err(format!("is ready, but the last round finished {} s ago", age.as_secs()));
     }
     Ok(())
 }
 
 fn check_client(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, node, status, all, .. } = *reading;
+    let Reading { now, node, view, status, own, all, .. } = *reading;
+    let is_unconfirmed = |digest| !own.confirmed.contains(digest);
+    if let Some(record) =
+        view.records.iter().find(|record| record.confirmed && is_unconfirmed(&record.digest))
+    {
+        return Err(format!("shows {} as confirmed, which it has never confirmed", record.round));
+    }
+
     let envelopes = all.truth.envelopes(node);
     let newest = envelopes.iter().rposition(Envelope::is_in_record);
     let evidence = &envelopes[..newest.map_or(0, |index| index + 1)];
-
     let in_a_row = status.rounds_in_a_row.unwrap_or_default();
     if status.ready || in_a_row > 0 {
         let Some(newest) = evidence.last() else {
             return Err("says that it takes part, but no confirmed record has had it".to_owned());
         };
-        if measured_age(reading, newest.sealed_at) > recent_for(all.finished.period_max()) + SLACK {
-            let age = now.since(newest.sealed_at).as_secs();
+        let age = now.since(newest.sealed_at);
+        if age > recent_for(all.finished.period_max()) + CLOCK_RESOLUTION {
+            let age = age.as_secs();
             return Err(format!("says that it takes part, but sealed its last confirmed round {age} s ago"));
         }
     }
@@ -182,16 +157,6 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
     let confirmed = since_left_out.filter(|envelope| envelope.is_in_record()).count();
     if in_a_row > confirmed as u64 {
         return Err(format!("counts {in_a_row} rounds in a row, but only {confirmed} are confirmed"));
-    }
-
-    let causes = matters(&status.causes);
-    let lacks_evidence = causes.contains_key("awaiting-inclusion") || causes.contains_key("unconfirmed");
-    let has_evidence = evidence.last().is_some_and(|newest| {
-        let age = now.since(newest.sealed_at) + SLACK;
-        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept(reading, age)
-    });
-    if lacks_evidence && has_evidence {
-        return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());
     }
     Ok(())
 }
@@ -206,10 +171,4 @@ fn may_have_slept(reading: &Reading<'_>, within: Duration) -> bool {
     let Reading { now, node, own, cluster, .. } = *reading;
     own.clock_jumped_at.is_some_and(|at| now.since(at) <= within)
         || cluster.was_faulty_within(node, within, now)
-}
-
-/// The time since an event that the node's clock has certainly counted.
-fn measured_age(reading: &Reading<'_>, event: Time) -> Duration {
-    let drifted_until = reading.cluster.clock_wrong_until(reading.node).unwrap_or_default();
-    reading.now.since(event.max(drifted_until))
 }

@@ -68,6 +68,12 @@ impl Truth {
         self.envelopes.get(&client).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether one of the last two confirmed rounds that a client has sealed for has had it.
+    fn is_in_recent(&self, client: usize) -> bool {
+        let outcomes = self.outcomes.get(&client).into_iter().flatten();
+        outcomes.rev().flatten().take(2).any(|is_included| *is_included)
+    }
+
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
             Seen::Configured(config) => {
@@ -137,6 +143,22 @@ impl Truth {
     }
 }
 
+/// Checks a page that says "taking part".
+pub(super) fn check_claim(reading: &Reading<'_>) -> Result<(), String> {
+    let Reading { view, status, own, all, cluster, node, .. } = *reading;
+    if !matches!(own.part, Part::Client(_)) || Standing::of(view) != Standing::TakingPart {
+        return Ok(());
+    }
+    if !status.ready {
+        return Err("says that it takes part, but is not ready".to_owned());
+    }
+    // The partial of a Byzantine server says nothing about who was in its round.
+    if !all.truth.is_in_recent(node) && !cluster.has_had_byzantine_server() {
+        return Err("says that it takes part, but the last records of its envelopes lack it".to_owned());
+    }
+    Ok(())
+}
+
 pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, view, status, own, all, cluster, node, .. } = *reading;
     let (Part::Client(_), truth) = (&own.part, &all.truth) else { return Ok(()) };
@@ -144,7 +166,6 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         return Ok(());
     }
     let outcomes = truth.outcomes.get(&node).map_or(&[][..], Vec::as_slice);
-    let is_in_recent = outcomes.iter().rev().flatten().take(2).any(|is_included| *is_included);
     let may_be_deceived = cluster.has_had_byzantine_node() || cluster.has_had_tampering();
     let is_settled = !may_be_deceived
         && !cluster.has_faulty_node()
@@ -152,14 +173,12 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
         && truth.settings.len() == 1;
     let online = all.processes.values().filter(|it| matches!(it.part, Part::Client(_))).count();
     let floor = truth.floors.values().try_fold(0, |highest, floor| Some(highest.max((*floor)?)));
-    let is_in_rounds = is_settled && own.progress.is_stalled(now) == Some(false) && is_in_recent;
+    let is_in_rounds = is_settled && own.progress.is_stalled(now) == Some(false) && truth.is_in_recent(node);
     if is_in_rounds && matters(&status.notes).contains_key("members-missing") {
         return Err("has the note members-missing, but it is in rounds".to_owned());
     }
     let standing = Standing::of(view);
     let flaw = match standing {
-        Standing::TakingPart if !status.ready => "it is not ready",
-        Standing::TakingPart if !is_in_recent => "the last records of its envelopes lack it",
         Standing::LeftOut
             if outcomes.last() == Some(&Some(true)) && own.progress.is_stalled(now) == Some(false) =>
         {

@@ -1,13 +1,11 @@
-use zipnet_core::types::id::{Digest, Epoch, StoreId};
-use zipnet_core::types::refused::Refused;
+use zipnet_core::types::id::{Digest, Epoch};
 use zipnet_facts::Stall;
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, RELAY_OF, SECRET};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Build, Config};
-use zipnet_link::status::{Attendance, Finalized, Relaying};
+use zipnet_link::status::{Attendance, Relaying};
 
 use super::*;
-use crate::observation::Start;
 use crate::sample::{Judge, opened, peer, record, sealed, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -46,15 +44,6 @@ fn assert_violates(result: Result<(), String>, words: &str) {
 }
 
 #[test]
-fn a_status_lists_the_links_that_its_node_has() {
-    let (mut judge, view) = started("server-1", &["server-2"]);
-    assert!(judge.cannot_tell().is_some());
-    judge.see("server-1", Seen::Status(&view)).unwrap();
-    let unlinked = View { linked: BTreeSet::new(), ..view };
-    assert_violates(judge.see("server-1", Seen::Status(&unlinked)), "server-1 shows its links as {}");
-}
-
-#[test]
 fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
     for (is_linked, holds) in [(true, false), (false, true)] {
         let (mut judge, view) = started("server-1", &["server-2"]);
@@ -65,107 +54,6 @@ fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
 
         let view = View { with_server_list: [peer("server-2")].into(), ..view };
         assert_eq!(judge.see("server-1", Seen::Status(&view)).is_ok(), holds);
-    }
-}
-
-#[test]
-fn a_leader_may_be_outdated_only_for_a_moment() {
-    let (mut judge, view) = started("server-1", &[]);
-    let leader =
-        Fact::Leader { leader: Some(peer("server-2")), store: Some(StoreId(2)), term: 1, local: false };
-    judge.fact("server-1", leader).unwrap();
-    judge.pass(SECOND);
-    judge.see("server-1", Seen::Status(&view)).unwrap();
-    judge.pass(grace::CONSENSUS_LAG);
-    assert_violates(judge.see("server-1", Seen::Status(&view)), "shows the leader as None");
-}
-
-#[test]
-fn voters_are_not_outdated_if_the_leader_has_the_same() {
-    for (store_at_leader, holds) in [(1, false), (3, true)] {
-        let (mut judge, view) = started("server-1", &[]);
-        start(&mut judge, "server-2");
-        let (leader, voters) = (Some(peer("server-2")), vec![peer("server-1"), peer("server-2")]);
-        judge
-            .fact("server-1", Fact::Leader { leader, store: Some(StoreId(2)), term: 1, local: false })
-            .unwrap();
-        for (name, store) in [("server-1", 1), ("server-2", store_at_leader)] {
-            let (voters, stores) = (voters.clone(), vec![StoreId(store), StoreId(2)]);
-            let members =
-                Fact::MembersChanged { index: 1, voters, stores, learners: Vec::new(), joint: false };
-            judge.fact(name, members).unwrap();
-        }
-        let view = View { leader, voters_are_outdated: true, members_settled: false, ..view };
-        let (all, now) = (&judge.property, Time::default());
-        let (node, status) = (subject("server-1").node, &Status::of(&view));
-        let reading = Reading {
-            now,
-            node,
-            view: &view,
-            status,
-            own: &all.processes[&node],
-            all,
-            cluster: &judge.cluster,
-        };
-        assert_eq!(fields::check_consensus(&reading).is_ok(), holds);
-    }
-}
-
-/// Whether the status of server-1 may say that 0 clients count toward its quota, and whether it may say 1.
-fn possible_quotas(statuses: &StatusChecker, view: &View, newest: Round) -> [bool; 2] {
-    let own = &statuses.processes[&subject("server-1").node];
-    [0, 1].map(|quota_used| {
-        fields::check_quota(&View { quota_used, ..view.clone() }, own, statuses, newest).is_ok()
-    })
-}
-
-#[test]
-fn a_refusal_in_a_snapshot_may_count_only_if_some_server_has_applied_it() {
-    for (witness, possible) in
-        [(None, [true, false]), (Some("server-1"), [false, true]), (Some("server-2"), [true, true])]
-    {
-        let (mut judge, view) = started("server-1", &[]);
-        if let Some(witness) = witness {
-            judge.fact(witness, Fact::ClientRefused { client: peer("client-1"), server: view.me }).unwrap();
-        }
-        judge.fact("server-1", Fact::Restored { index: 41, clients: 2, servers: Vec::new() }).unwrap();
-        judge.fact("server-1", opened(1, 1)).unwrap();
-
-        assert_eq!(possible_quotas(&judge.property, &view, Round(1)), possible, "applied by {witness:?}");
-    }
-}
-
-#[test]
-fn a_refusal_that_was_only_replayed_may_count() {
-    let (mut judge, view) = started("server-1", &[]);
-    let refusal = Fact::ClientRefused { client: peer("client-1"), server: view.me };
-    judge.fact("server-2", crate::sample::again(refusal)).unwrap();
-    judge.fact("server-1", Fact::Restored { index: 41, clients: 2, servers: Vec::new() }).unwrap();
-    judge.fact("server-1", opened(1, 1)).unwrap();
-
-    assert_eq!(possible_quotas(&judge.property, &view, Round(1)), [true, true]);
-}
-
-#[test]
-fn a_server_with_the_whole_log_may_not_count_a_refusal_of_an_earlier_log() {
-    let (mut judge, view) = started("server-1", &[]);
-    judge.fact("server-2", Fact::ClientRefused { client: peer("client-1"), server: view.me }).unwrap();
-    judge.fact("server-1", Fact::Opened { store: StoreId(1), last_log: None, term: 0 }).unwrap();
-    judge.fact("server-1", opened(1, 1)).unwrap();
-
-    assert_eq!(possible_quotas(&judge.property, &view, Round(1)), [true, false]);
-}
-
-#[test]
-fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
-    for (newest, possible) in [(16, [false, true]), (17, [true, false])] {
-        let (mut judge, view) = started("server-1", &[]);
-        let (client, server) = (peer("client-1"), view.me);
-        let withdrawn = Fact::RefusalWithdrawn { client, server };
-        for fact in [opened(1, 1), Fact::ClientRefused { client, server }, withdrawn, opened(newest, 1)] {
-            judge.fact("server-1", fact).unwrap();
-        }
-        assert_eq!(possible_quotas(&judge.property, &view, Round(newest)), possible, "in r{newest}");
     }
 }
 
@@ -218,7 +106,7 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
         let view = View { aggregator: Some(peer("aggregator")), enrolled: true, attendance, ..view };
         let (all, now) = (&judge.property, Time::default());
         let (node, status) = (subject("client-1").node, &Status::of(&view));
-        let result = standing::check(&Reading {
+        let result = standing::check_claim(&Reading {
             now,
             node,
             view: &view,
@@ -244,7 +132,7 @@ fn claims_readiness(
 
     let node = subject(name).node;
     let status = &Status { ready: true, ..Status::default() };
-    readiness::check(&Reading {
+    readiness::check_claims(&Reading {
         now,
         node,
         view,
@@ -265,58 +153,41 @@ fn a_ready_client_has_sealed_a_confirmed_round_recently() {
     judge.pass(15 * SECOND);
     judge.fact("client-1", record(1, Digest::default()).seen()).unwrap();
     claims_readiness(&mut judge, "client-1", &view, 19).unwrap();
-    assert_violates(claims_readiness(&mut judge, "client-1", &view, 22), "its last confirmed round");
+    assert_violates(claims_readiness(&mut judge, "client-1", &view, 23), "its last confirmed round");
 }
 
 #[test]
 fn an_old_record_does_not_make_a_relay_ready() {
-    let (mut judge, mut view) = started(RELAY, &["aggregator"]);
-    assert_violates(claims_readiness(&mut judge, RELAY, &view, 2), "has seen no round");
+    let (mut judge, view) = started(RELAY, &["aggregator"]);
+    assert_violates(claims_readiness(&mut judge, RELAY, &view, 2), "no round has finished");
 
     judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
-    view.finalized = Some(Finalized { round: Round(1), participants: 2, age: Duration::ZERO });
     claims_readiness(&mut judge, RELAY, &view, 10).unwrap();
     assert_violates(claims_readiness(&mut judge, RELAY, &view, 60), "the last round finished");
 }
 
-/// Whether a relay may be ready because of a round that finished a minute ago, and that it has only just learned of.
-fn may_count_late_news(judge: &mut Judge<StatusChecker>, view: View) -> bool {
-    let finalized = Some(Finalized { round: Round(1), participants: 2, age: Duration::ZERO });
-    claims_readiness(judge, RELAY, &View { finalized, ..view }, 70).is_ok()
-}
-
 #[test]
-fn late_news_counts_only_if_the_rejected_evidence_was_a_servers() {
-    for (rejected, is_excused) in [("server-2", true), ("client-1", false)] {
+fn no_fault_excuses_readiness_without_a_recent_round() {
+    let slept = Seen::ClocksStood { slept: 60 * SECOND };
+    for fault in [Seen::Hindered { over: false }, Seen::Drifts { over: false }, slept] {
         let (mut judge, view) = started(RELAY, &["aggregator"]);
-        judge.see(rejected, Seen::Started(Start::default())).unwrap();
-        judge.pass(8 * SECOND);
         judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
-
-        let rejection = Fact::EvidenceRejected {
-            peer: peer(rejected),
-            reason: "missing".into(),
-            have: String::new(),
-            need: String::new(),
-            remedy: String::new(),
-        };
-        judge.fact("server-1", rejection).unwrap();
-        assert_eq!(may_count_late_news(&mut judge, view), is_excused, "{rejected}");
+        judge.pass(60 * SECOND);
+        judge.see(RELAY, fault).unwrap();
+        assert_violates(claims_readiness(&mut judge, RELAY, &view, 63), "the last round finished");
     }
 }
 
 #[test]
-fn late_news_counts_only_if_a_server_ended_just_before_the_round() {
-    for (ended, seconds_before, is_excused) in
-        [("server-2", 4, true), ("server-2", 6, false), ("client-1", 4, false)]
-    {
-        let (mut judge, view) = started(RELAY, &["aggregator"]);
-        judge.see(ended, Seen::Killed).unwrap();
-        judge.pass(seconds_before * SECOND);
-        judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
+fn a_note_is_not_judged_while_disturbances_overlap() {
+    let (mut judge, view) = started("client-1", &["aggregator"]);
+    let view = View { aggregator: Some(peer("aggregator")), is_test: true, ..view };
+    judge.see("server-1", Seen::Killed).unwrap();
+    assert_violates(judge.see("client-1", Seen::Status(&view)), "test-mode");
 
-        assert_eq!(may_count_late_news(&mut judge, view), is_excused, "{ended}, {seconds_before} s before");
-    }
+    judge.pass(2 * SECOND);
+    judge.see("server-2", Seen::Killed).unwrap();
+    judge.see("client-1", Seen::Status(&view)).unwrap();
 }
 
 #[test]
@@ -358,24 +229,6 @@ fn a_drifting_clock_does_not_excuse_another_machine_with_the_same_identity() {
 fn open_round(judge: &mut Judge<StatusChecker>) {
     judge.see("server-1", Seen::Paces { period: SECOND, deadline: SECOND }).unwrap();
     judge.fact("server-1", opened(1, 1)).unwrap();
-}
-
-#[test]
-fn a_declined_header_excuses_another_roster_only_if_there_is_another_log() {
-    for has_other_log in [false, true] {
-        let (mut judge, view) = started("client-1", &["aggregator"]);
-        open_round(&mut judge);
-        judge.fact("client-1", sealed(1)).unwrap();
-        let declined = Fact::HeaderUntrusted { round: Round(2), reason: Refused::RefusedClient };
-        judge.fact("client-1", declined).unwrap();
-        if has_other_log {
-            judge.fact("server-2", Fact::LogStarted { log: LogId([2; 32]) }).unwrap();
-        }
-        judge.pass(SECOND);
-        let view = View { aggregator: Some(peer("aggregator")), unpinned: true, ..view };
-        let violation = judge.see("client-1", Seen::Status(&view)).err().unwrap_or_default();
-        assert_eq!(violation.contains("shows the roster"), !has_other_log, "{violation}");
-    }
 }
 
 #[test]

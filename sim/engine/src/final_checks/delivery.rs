@@ -22,11 +22,11 @@ use crate::site::cast::NodeId;
 use crate::site::{Site, Submission};
 use crate::state::SubmittedMessage;
 
-const NAME: &str = "ends-healthy";
+pub(super) const NAME: &str = "ends-healthy";
 const SENTENCE: &str = "When the procedure and its faults are over, the instance delivers a new message.";
 
 /// An instance has this time to deliver a message. It covers an election, a failover and the longest pause between dials.
-const DELIVERY: Timeout = Timeout::new(120, 40);
+pub(super) const DELIVERY: Timeout = Timeout::new(120, 40);
 
 /// Within that time, this many clients can try again, however long each delays its message.
 const RETRIES_AT_LEAST: u32 = 10;
@@ -70,7 +70,7 @@ fn instances_in_service<S: Site>(cluster: &Cluster<S>) -> Vec<usize> {
 }
 
 /// The running clients of an instance that are honest and can publish.
-fn publishers<S: Site>(cluster: &Cluster<S>, home: usize) -> Vec<NodeId> {
+pub(super) fn publishers<S: Site>(cluster: &Cluster<S>, home: usize) -> Vec<NodeId> {
     let mut clients = cluster.running(home, Role::Client);
     clients.retain(|client| !cluster.cast().reads(*client) && !cluster.node(*client).is_byzantine());
     clients

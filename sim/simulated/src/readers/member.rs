@@ -1,5 +1,7 @@
 //! The list of a simulated member, which it keeps across restarts as `zipnet join` does.
 
+use core::time::Duration;
+
 use zipnet_core::types::id::Round;
 use zipnet_core::types::time::Time;
 use zipnet_properties::reading::MemberList;
@@ -14,15 +16,19 @@ pub(super) struct Member {
     journal: Journal,
     /// Not on the simulated disk, because its size shows the public messages, which differ in a silent run.
     file: String,
+    /// The oldest time that the last sweep has kept, and the same for the last sweep that the file has had.
+    kept_since: Option<Time>,
+    saved_since: Option<Time>,
 }
 
 impl Member {
     /// A process that knows only the file of the previous one.
     pub(super) fn after(previous: Option<Self>) -> Self {
+        let saved_since = previous.as_ref().and_then(|previous| previous.saved_since);
         let file = previous.map(|previous| previous.file).unwrap_or_default();
         let mut conversation = Conversation::new(str::to_owned);
         Journal::restore(moment(), &file, &mut conversation).expect("this release has written the file");
-        Self { conversation, journal: Journal::default(), file }
+        Self { conversation, journal: Journal::default(), file, kept_since: saved_since, saved_since }
     }
 
     pub(super) fn start(&self) -> MemberStart {
@@ -40,6 +46,22 @@ impl Member {
     /// Saves every position, so that a restart continues at the same one as in a silent run.
     pub(super) fn take(&mut self, item: &Item, has_room: bool) {
         self.conversation.take(moment(), item);
+        self.save(has_room);
+    }
+
+    /// Does what `zipnet join` does every few seconds.
+    pub(super) fn maintain(&mut self, keep: Duration, is_following: bool, has_room: bool) {
+        self.conversation.tick(moment(), is_following);
+        self.conversation.sweep(moment(), keep);
+        let since = now().since(Time(0)).checked_sub(keep);
+        self.kept_since = since.map(|since| Time(0).after(since));
+        self.save(has_room);
+    }
+
+    fn save(&mut self, has_room: bool) {
+        if has_room {
+            self.saved_since = self.kept_since;
+        }
         match self.journal.next_write(moment(), &mut self.conversation, true) {
             Some(_) if !has_room => self.journal.failed(),
             Some(Write::Replace(text)) => self.file = text,
@@ -50,7 +72,7 @@ impl Member {
 
     /// What its page would list.
     pub(super) fn list(&self) -> MemberList {
-        let mut list = MemberList::default();
+        let mut list = MemberList { kept_since: self.kept_since, ..MemberList::default() };
         let mut marks = Vec::from_iter(self.conversation.unconfirmed().map(|(rounds, _)| rounds));
         for entry in self.conversation.list().entries() {
             marks.extend(entry.missing);

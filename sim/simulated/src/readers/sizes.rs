@@ -8,10 +8,10 @@ use zipnet_node::tuning::count;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::FileSize;
 use zipnet_scenarios_format::tuning::{
-    ARCHIVE_WAIT, KEEP_ROUNDS, MESSAGE_OVERHEAD, READER_QUEUE, ROUNDS_PER_FILE, Tuning,
+    ARCHIVE_WAIT, KEEP_ROUNDS, MEMBER_KEEP, MESSAGE_OVERHEAD, READER_QUEUE, ROUNDS_PER_FILE, Tuning,
 };
 
-/// The archives' `--keep`. It is short, so that runs reach it.
+/// The `--keep` of archives and members. It is short, so that runs reach it.
 const KEEP: Duration = Duration::from_secs(600);
 /// The readers' `--archive-wait` without tuning. It is short for the same reason, and hardly outlasts a reader's minimum of
 /// retries.
@@ -26,6 +26,7 @@ pub(crate) struct Sizes {
     pub(crate) queue: Option<usize>,
     pub(crate) message_overhead: usize,
     pub(crate) archive_wait: Duration,
+    pub(crate) member_keep: Duration,
 }
 
 impl Sizes {
@@ -37,6 +38,7 @@ impl Sizes {
             queue: value(READER_QUEUE).and_then(|reports| usize::try_from(reports).ok()),
             message_overhead: value(MESSAGE_OVERHEAD).map_or(OVERHEAD, count),
             archive_wait: Duration::from_secs(value(ARCHIVE_WAIT).unwrap_or(ARCHIVE_WAIT_S)),
+            member_keep: value(MEMBER_KEEP).map_or(KEEP, Duration::from_secs),
         }
     }
 }

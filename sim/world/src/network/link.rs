@@ -22,8 +22,6 @@ pub trait Tap: Send + Sync {
     fn receives(&self, from: PeerId, channel: Channel, message: &Bytes) -> bool;
     /// A message of the process has exceeded this peer's rate limit, and is delayed.
     fn throttled(&self, _: PeerId) {}
-    /// A protocol message to this peer was refused, because the send queue is full.
-    fn overflowed(&self, _: PeerId) {}
 }
 
 /// The network as one incarnation of a node reaches it.
@@ -182,10 +180,8 @@ impl Connection for SimConnection {
             let is_throttled = network.act(|state, effects| {
                 state.send(*id, *side, channel, message, effects).map(|()| effects.is_throttled)
             });
-            match (tap, &is_throttled) {
-                (Some(tap), Ok(true)) => tap.throttled(*peer),
-                (Some(tap), Err(LinkError::Full)) if channel == Channel::Protocol => tap.overflowed(*peer),
-                _ => {}
+            if let (Some(tap), Ok(true)) = (tap, &is_throttled) {
+                tap.throttled(*peer);
             }
             is_throttled.map(drop)
         };

@@ -188,12 +188,22 @@ enum Life {
 struct Stream {
     /// When the last message sent will arrive.
     last: Time,
-    under_way: VecDeque<(Channel, Bytes)>,
+    under_way: VecDeque<Numbered>,
+    /// How many messages were sent, and how many of them have arrived.
+    sent: u64,
+    arrived: u64,
     /// How many of these messages, from the front, would have arrived if the path were not cut.
     due: usize,
     /// A cut stopped a message; later ones wait behind it.
     stopped: bool,
     throttle: Throttle,
+}
+
+/// A message with its place in its stream.
+struct Numbered {
+    number: u64,
+    channel: Channel,
+    message: Bytes,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -545,7 +555,7 @@ impl State {
     pub(super) fn backlog(&self, id: u64, side: Side) -> usize {
         let Some(connection) = self.connections.get(&id) else { return 0 };
         let under_way = connection.end(side).streams.iter().flat_map(|stream| &stream.under_way);
-        under_way.filter(|(channel, _)| *channel == Channel::Protocol).map(|(_, message)| message.len()).sum()
+        under_way.filter(|it| it.channel == Channel::Protocol).map(|it| it.message.len()).sum()
     }
 
     pub(super) fn send(
@@ -596,7 +606,9 @@ impl State {
             .and_then(|(allowance, own)| streams[own].throttle.charge(now(), *allowance, channel, bytes));
         effects.is_throttled |= wait.is_some();
 
-        streams[queue].under_way.push_back((channel, message));
+        let stream = &mut streams[queue];
+        stream.under_way.push_back(Numbered { number: stream.sent, channel, message });
+        stream.sent += 1;
         let arrival = Action::Message { connection: id, dialler: side == Side::Dialler, channel: queue };
         self.schedule_arrival(transfer, delay + wait.unwrap_or_default(), arrival, effects);
         Ok(())
@@ -759,8 +771,13 @@ impl State {
                 return;
             }
             stream.due -= 1;
-            let (sent_on, message) = stream.under_way.pop_front().expect("a due message is under way");
-            self.deliver(id, side, sent_on, message, effects);
+            let next = stream.under_way.pop_front().expect("a due message is under way");
+            assert_eq!(
+                next.number, stream.arrived,
+                "the network has reordered or lost a message of a stream"
+            );
+            stream.arrived += 1;
+            self.deliver(id, side, next.channel, next.message, effects);
         }
     }
 
