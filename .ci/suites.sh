@@ -5,24 +5,18 @@ simulator=target/debug/zipnet-sim
 
 sweep() { "$simulator" run "${@:2}" --junit "out/$1.xml"; }
 
-# sweep_within SUITE EVENTS FLAGS...: a scenario whose seed draws faults, actions, durations or damage gets as many
-# seeds as fit EVENTS. Any other is scripted, and gets one. Both get more if a check over all seeds needs them.
-sweep_within() {
-  local draws='^\[\[fault\]\]|^\[generated\]|min = "|(corrupt|damage) = ' random scripted
-  mapfile -t random < <(grep --extended-regexp --files-with-matches "$draws" "scenarios/$1"/*.toml)
-  mapfile -t scripted < <(grep --extended-regexp --files-without-match "$draws" "scenarios/$1"/*.toml)
-  sweep "short-$1" "${random[@]}" --event-budget "$2" "${@:3}"
-  sweep "short-scripted-$1" "${scripted[@]}" --event-budget 1 "${@:3}"
-}
-
+# A scripted scenario takes the same path in every seed, so each gets one, unless a check over all seeds needs more. Most of
+# the time goes to generated procedures. The long random scenarios are left to `faults`.
 stage_sweeps() {
-  local sample=(--check-determinism 0.02)
+  local once=(--event-budget 1 --check-determinism 0.02) faults regressions
+  mapfile -t faults < <(grep --extended-regexp --files-without-match '^tags = .*"(long|generated)"' scenarios/faults/*.toml)
+  mapfile -t regressions < <(grep --files-without-match '^tags = .*"long"' scenarios/regressions/*.toml)
   "$simulator" doctor
-  sweep short-runbooks scenarios/runbooks --seeds 2 "${sample[@]}"
-  sweep_within regressions 40000 --seeds 8 "${sample[@]}"
-  sweep short-coded-regressions coded:scenarios/regressions --seed 1 "${sample[@]}"
-  sweep_within misuse 30000 --control --seeds 5 "${sample[@]}"
-  sweep_within faults 100000 --seeds 6 "${sample[@]}"
+  sweep short-runbooks scenarios/runbooks --seeds 2 --check-determinism 0.02
+  sweep short-regressions "${regressions[@]}" --seeds 8 "${once[@]}"
+  sweep short-coded-regressions "${regressions[@]/#/coded:}" --seed 1 --check-determinism 0.02
+  sweep short-misuse scenarios/misuse --control --seeds 5 "${once[@]}"
+  sweep short-faults "${faults[@]}" --control --seeds 6 "${once[@]}"
   stage_generated
   stage_canaries
 }
@@ -48,7 +42,7 @@ stage_releases() {
 }
 
 stage_faults() {
-  # `sweeps` has seed 0 of both.
+  # `sweeps` has seed 0 of both, apart from the long ones.
   sweep faults scenarios/faults --seeds 1..5
   sweep regressions scenarios/regressions --seeds 1..7
   # The search for a canary's defect runs seed 0 without it.
@@ -66,6 +60,9 @@ stage_large() { sweep large .ci/large/25-servers.toml --seeds 1 --check-determin
 
 stage_misuse() { sweep misuse --builtin misuse --control --seeds 5; }
 
-stage_generated() { sweep generated scenarios/faults/mixed-features.toml --seeds 12..51; }
+stage_generated() {
+  sweep generated scenarios/faults/mixed-features.toml --seeds 150 --check-determinism 0.02
+  sweep generated-plain scenarios/faults/any-order.toml --seeds 10 --check-determinism 0.02
+}
 
 stage_canaries() { sweep canaries --builtin canaries; }

@@ -84,19 +84,16 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     let tuning = one(&mut body, "tuning", Tuning::read);
     let generated = one(&mut body, "generated", |body| {
         let place = body.reader.place(body.span().start);
-        let (actions, swarm) = (body.take("actions", None), body.take("swarm", Some("false")));
-        let (mistakes, features) =
-            (body.take("mistakes", Some("false")), body.take("features", Some("false")));
-        let recommended = body.take("recommended", Some("false"));
-        let attacks = body.take("attacks", Some("false"))?;
+        let actions = body.take("actions", None);
+        // Stored scenarios have the other keys. Every procedure has mistakes now, and `features` covers the rest.
+        let [features, swarm, attacks, recommended, mistakes] =
+            ["features", "swarm", "attacks", "recommended", "mistakes"]
+                .map(|key| body.take::<bool>(key, Some("false")));
+        mistakes?;
         Some(Generated {
             place,
             actions: actions?,
-            swarm: swarm?,
-            mistakes: mistakes?,
-            features: features?,
-            attacks,
-            recommended: recommended?,
+            features: features? || swarm? || attacks? || recommended?,
         })
     });
 

@@ -258,16 +258,8 @@ pub struct Generated {
     pub place: Place,
     /// The number of actions.
     pub actions: Draw<Int<1, ACTIONS_MAX>>,
-    /// Whether the seed also decides the size of the instance, and which faults there are.
-    pub swarm: bool,
-    /// Whether the actions include starts with a wrong setting that is then corrected.
-    pub mistakes: bool,
-    /// Whether the seed also draws attestation, pins, new releases and Byzantine nodes.
+    /// Whether the seed also adds nodes and settings to the topology, and lets nodes be dishonest.
     pub features: bool,
-    /// Whether each party is dishonest in turn, in the hardened configuration with short-lived keys.
-    pub attacks: bool,
-    /// Whether most seeds select the recommended configuration.
-    pub recommended: bool,
 }
 
 /// The behavior of links when no fault is active.

@@ -156,11 +156,7 @@ fn written(scenario: &Scenario) -> String {
     if let Some(generated) = &scenario.generated {
         page.table("[generated]");
         page.key("actions", generated.actions.write());
-        page.key("swarm", generated.swarm.write());
-        page.key("mistakes", generated.mistakes.write());
         page.key("features", generated.features.write());
-        page.key("attacks", generated.attacks.write().filter(|_| generated.attacks));
-        page.key("recommended", generated.recommended.write().filter(|_| generated.recommended));
     }
 
     for workload in &scenario.workloads {

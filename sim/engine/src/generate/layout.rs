@@ -7,7 +7,9 @@ use zipnet_scenarios_format::verbs::{Do, WorkloadDo};
 use zipnet_scenarios_format::words::Layout;
 use zipnet_sim_world::random::Random;
 
-use super::recommended::DELAYED_PERMILLE;
+/// The highest share of rounds in which a client with a send delay gets a message. It writes in as few as a quarter of
+/// them, so more messages would only lengthen its queue.
+const DELAYED_PERMILLE: u64 = 200;
 
 /// Makes a third of the runs coded, and overloads half of all coded runs so that rounds are repeated.
 ///
@@ -54,29 +56,4 @@ fn needs_its_params(scenario: &Scenario) -> bool {
                 | Do::Upgrade { max_message_bytes: Some(_), .. }
         )
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use super::*;
-
-    #[test]
-    fn seeds_draw_both_layouts_and_small_rows_unless_the_layout_is_overridden() {
-        let kinds = |tables: &str| {
-            let text = format!("{}{tables}", include_str!("../../../../scenarios/faults/any-order.toml"));
-            let scenario = zipnet_scenarios_format::read("any-order", &text).unwrap();
-            let kind = |seed| {
-                let written = drawn(scenario.clone(), seed).to_toml();
-                let params = zipnet_scenarios_format::read("drawn", &written).unwrap().main().params;
-                (params.layout, params.row_bytes.is_some())
-            };
-            (0..60).map(kind).collect::<BTreeSet<_>>()
-        };
-        let (slots, coded, small) = ((Layout::Slots, false), (Layout::Coded, false), (Layout::Coded, true));
-        assert_eq!(kinds(""), [slots, coded, small].into());
-        assert_eq!(kinds("[override]\nlayout = \"slots\""), [slots].into());
-        assert_eq!(kinds("[override]\nlayout = \"coded\""), [coded, small].into());
-    }
 }

@@ -348,7 +348,6 @@ impl Cast {
         let small = |floor: u64| u32::try_from(floor).ok();
         let operators = self.first_statements_of(home, operators).count() as u64;
         let servers = self.founders(home, Role::Server).count() as u64;
-        // A swarm may have drawn fewer operators than the file has.
         let requires_all = self.hardening.as_ref().is_some_and(|hardening| hardening.requires_all_operators);
         let default = if requires_all { operators } else { operators / 2 + 1 };
         let min_operators = small(floors.operators.map_or(default, |floor| floor.get().min(operators)));
