@@ -226,7 +226,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
 
         self.runner.rounds.saw_period(self.runner.machine.period());
         if let Some(round) = self.runner.machine.standby_round() {
-            self.runner.rounds.saw_open(round);
+            self.runner.rounds.saw_open(now, round);
         }
         if let Some(record) = self.runner.machine.newest() {
             self.runner.rounds.saw_record(now, record);
@@ -485,6 +485,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         let records = records
             .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
         let mut common = node.common_view(self.runner.progress_since(node.started, now), in_use);
+        common.hidden_round_age = common.hidden_round_age.max(self.runner.rounds.lateness());
         common.warnings.extend(self.history.iter().flat_map(History::warnings));
         Some(NodeView::Aggregator(AggregatorView {
             common,

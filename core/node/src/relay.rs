@@ -125,7 +125,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
         self.serves = self.runner.machine.serves(host.now());
 
         if let Some(header) = self.runner.machine.header() {
-            self.runner.rounds.saw_open(header.round);
+            self.runner.rounds.saw_open(host.now(), header.round);
             if header.repeat.is_none() {
                 self.runner.rounds.saw_period(header.ticks().period());
             }
@@ -285,8 +285,10 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<W, C> {
         let records = relay.records().map(|(record, digest, confirmed)| {
             RecordView::with_params(&node.own.params, record, digest, confirmed)
         });
+        let mut common = node.common_view(self.runner.progress_since(node.started, now), relay.aggregator());
+        common.hidden_round_age = common.hidden_round_age.max(self.runner.rounds.lateness());
         Some(NodeView::Relay(RelayView {
-            common: node.common_view(self.runner.progress_since(node.started, now), relay.aggregator()),
+            common,
             aggregators: node.uplinks.iter().map(|aggregator| aggregator.peer).collect(),
             unaccepted_by: relay.unaccepted_by().collect(),
             served_clients: relay.clients(),

@@ -51,7 +51,7 @@ impl<M: Machine> Runner<M> {
                 self.rounds.saw_record(host.now(), record);
             }
             Effect::Report(Report::AggregateForwarded { round, .. } | Report::Sealed { round, .. }) => {
-                self.rounds.takes_part(*round);
+                self.rounds.takes_part(host.now(), *round);
             }
             Effect::Report(Report::HeaderUntrusted { round, .. }) => self.rounds.declines(*round),
             _ => {}

@@ -20,6 +20,9 @@ use crate::config::Config;
 /// The upper bound of [`OwnRounds::patience`], because a leader can name any period.
 const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
+/// The servers' default. No other role is told the actual one.
+const ROUND_DEADLINE: Duration = Duration::from_secs(15);
+
 const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is recognised");
 
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
@@ -37,8 +40,8 @@ const _: () =
 pub struct OwnRounds {
     /// Needed to decode records.
     pub(crate) params: RoundParams,
-    /// Rounds that it contributed to, or saw open.
-    taken: VecDeque<Round>,
+    /// Rounds that it contributed to, or saw open, and when.
+    taken: VecDeque<(Round, Time)>,
     /// Rounds that it declined. Kept separately, because any self-declared aggregator can name arbitrary rounds.
     declined: VecDeque<Round>,
     /// The newest record seen of these rounds, or of any round for a reader, and when it arrived.
@@ -71,15 +74,15 @@ impl OwnRounds {
     }
 
     /// Notes that the process contributed to a round.
-    pub(crate) fn takes_part(&mut self, round: Round) {
-        remember(&mut self.taken, round, KEPT);
+    pub(crate) fn takes_part(&mut self, now: Time, round: Round) {
+        remember(&mut self.taken, (round, now), KEPT);
         remember(&mut self.sizes, (round, None), SIZES_KEPT);
     }
 
     /// Notes that a round is open, on a standby or a relay, which need not contribute to it. Harmless if repeated.
-    pub fn saw_open(&mut self, round: Round) {
-        if self.taken.back() != Some(&round) {
-            remember(&mut self.taken, round, KEPT);
+    pub fn saw_open(&mut self, now: Time, round: Round) {
+        if self.taken.back().is_none_or(|(last, _)| *last != round) {
+            remember(&mut self.taken, (round, now), KEPT);
         }
     }
 
@@ -136,6 +139,14 @@ impl OwnRounds {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
+    /// How much later than its round's deadline the last record has come. The round may be older by that much.
+    #[must_use]
+    pub fn lateness(&self) -> Duration {
+        let Some((last, arrived_at)) = self.last else { return Duration::ZERO };
+        let open = self.taken.iter().rfind(|(round, _)| *round == last.round);
+        open.map_or(Duration::ZERO, |(_, at)| arrived_at.since(at.after(ROUND_DEADLINE)))
+    }
+
     /// How long a round may take: `usual`, or two periods if that is longer.
     pub(crate) fn patience(&self, usual: Duration) -> Duration {
         usual.max(self.described.unwrap_or(self.shown).saturating_mul(2).min(PATIENCE_MAX))
@@ -160,7 +171,7 @@ impl OwnRounds {
 
     /// Whether the process contributed to or declined a round.
     fn has(&self, round: Round) -> bool {
-        self.taken.contains(&round) || self.declined.contains(&round)
+        self.taken.iter().any(|(own, _)| *own == round) || self.declined.contains(&round)
     }
 }
 
@@ -203,14 +214,14 @@ mod tests {
     #[test]
     fn headers_of_strangers_displace_no_round_of_its_own() {
         let mut rounds = OwnRounds::default();
-        rounds.takes_part(Round(7));
+        rounds.takes_part(Time(0), Round(7));
         for round in 1_000..2_000 {
             rounds.declines(Round(round));
         }
         assert!(rounds.has(Round(7)), "its record is news");
         assert!(rounds.has(Round(1_999)) && !rounds.has(Round(1_000)), "of the others the newest are kept");
         for round in 8..8 + 16 {
-            rounds.takes_part(Round(round));
+            rounds.takes_part(Time(0), Round(round));
         }
         assert!(!rounds.has(Round(7)) && rounds.has(Round(8)), "no more than a record may lag behind");
     }
@@ -219,7 +230,7 @@ mod tests {
     fn the_first_record_of_the_longest_series_is_remembered() {
         let mut rounds = OwnRounds::default();
         for round in 1..=REPEATS_MAX + 1 {
-            rounds.takes_part(Round(round.into()));
+            rounds.takes_part(Time(0), Round(round.into()));
             rounds.list(RecordView::of(&record(round.into(), round > 1), Digest([round; 32]), true));
         }
         assert_eq!(rounds.participants(Round(1)), Some(3));
@@ -230,7 +241,7 @@ mod tests {
     #[test]
     fn rounds_that_a_client_is_left_out_of_do_not_displace_the_size_of_its_own() {
         let mut rounds = OwnRounds::default();
-        rounds.takes_part(Round(1));
+        rounds.takes_part(Time(0), Round(1));
         for round in 1..=200 {
             rounds.list(RecordView::of(&record(round.into(), false), Digest([round; 32]), true));
         }
@@ -262,7 +273,7 @@ mod tests {
         let mut rounds = OwnRounds::default();
         rounds.saw_record(Time(1), &record(7, false));
         assert_eq!((rounds.finalized, rounds.last(Time(2))), (0, None), "it is an old one");
-        rounds.takes_part(Round(8));
+        rounds.takes_part(Time(0), Round(8));
         for at in 3..5 {
             rounds.saw_record(Time(at), &record(8, false));
         }
@@ -290,6 +301,17 @@ mod tests {
             ),
         ] {
             assert_eq!(broken(|| rounds.check(Time(1))), sentence);
+        }
+    }
+
+    #[test]
+    fn a_record_that_comes_after_its_deadline_is_late() {
+        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
+        for (arrival, lateness) in [(20, 0), (45, 20)] {
+            let mut rounds = OwnRounds::default();
+            rounds.saw_open(at(10), Round(7));
+            rounds.saw_record(at(arrival), &record(7, false));
+            assert_eq!(rounds.lateness().as_secs(), lateness);
         }
     }
 }

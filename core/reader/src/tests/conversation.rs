@@ -42,6 +42,19 @@ fn a_date_in_the_future_expires_a_period_after_it_is_noticed() {
 }
 
 #[test]
+fn an_expired_message_does_not_return_while_an_earlier_round_is_unconfirmed() {
+    let mut conversation = with_message(at(0));
+    conversation.take(at(1), &record(2, false));
+    conversation.take(at(2), &record(3, true));
+    conversation = restored(&saved(&mut conversation));
+    conversation.sweep(at(8 * DAY), WEEK);
+
+    conversation = restored(&saved(&mut conversation));
+    (2..5).for_each(|round| conversation.take(at(8 * DAY), &record(round, true)));
+    assert_eq!(texts(&conversation, Kind::Message), ["text 2", "text 4"]);
+}
+
+#[test]
 fn a_calendar_that_was_behind_deletes_nothing() {
     let mut conversation = with_message(at(0));
     let reset = Moment { date: 5, elapsed: 1 };

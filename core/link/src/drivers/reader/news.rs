@@ -4,12 +4,16 @@
 //! It also repeats those that the reader has refused.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use zipnet_core::machine::Input;
 use zipnet_core::server::LATE;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
+
+/// The records that a reader has waited for come within this time of each other.
+const FIRST_RECORDS: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct News {
@@ -18,6 +22,8 @@ pub(super) struct News {
     /// Whether the last message came later than the answers to that.
     is_unasked: bool,
     newest: Option<(LogId, Round)>,
+    /// When the reader delivered its first records, for whose signatures it may have waited.
+    first_at: Option<Time>,
     /// When a record last came as news.
     last_at: Option<Time>,
 }
@@ -43,7 +49,8 @@ impl News {
             return;
         }
         self.newest = Some((record.log, record.round));
-        if self.is_unasked {
+        let first_at = *self.first_at.get_or_insert(now);
+        if self.is_unasked && now.since(first_at) >= FIRST_RECORDS {
             self.last_at = Some(now);
         }
     }
