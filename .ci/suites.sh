@@ -42,7 +42,8 @@ stage_releases() {
 }
 
 stage_faults() {
-  # `sweeps` has seed 0 of both, apart from the long ones.
+  # `sweeps` has seed 0 of the others.
+  sweep long scenarios/{faults,regressions} --tag long --seed 0
   sweep faults scenarios/faults --seeds 1..5
   sweep regressions scenarios/regressions --seeds 1..7
   # The search for a canary's defect runs seed 0 without it.

@@ -1,8 +1,9 @@
-//! The `one-leader` property: one leader per term, one vote per server and term, one command per index.
+//! The `one-leader` property: one leader per term, one vote per server and term, one command and one set of voters
+//! per index.
 //!
 //! These are Raft's safety guarantees. A violation reveals a split brain, a forgotten vote or diverging logs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
 use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, StoreId};
@@ -22,6 +23,10 @@ pub struct OneLeader {
     /// By log and index: the term and digest of the command.
     commands: Recent<Fingerprint, (u64, Digest)>,
     votes: BTreeMap<(PeerId, StoreId, u64), RaftId>,
+    /// The entries that have changed the members of a log.
+    changes: BTreeSet<(LogId, u64)>,
+    /// The processes of which every line has been seen.
+    processes: LiteMap<PeerId, Process>,
     servers: LiteMap<PeerId, Server>,
     /// The state of a server's earlier processes, by store. A server may return to a log that it had set aside.
     earlier: LiteMap<(PeerId, StoreId), Server>,
@@ -41,11 +46,22 @@ struct Server {
     replays: bool,
 }
 
+/// What a process has said about its members.
+#[derive(Debug, Default)]
+struct Process {
+    /// The entry that they are from.
+    change: Option<u64>,
+    /// The last entry of a snapshot that it has installed, until it applies the next one.
+    installed: Option<u64>,
+}
+
 /// What a server says about its log.
 #[derive(Clone, Copy, Debug)]
 enum Claim {
     Leads { term: u64, leader: RaftId },
     Applied { index: u64, term: u64, digest: Digest },
+    Changed { index: u64 },
+    HasMembers { at: u64, change: Option<u64> },
 }
 
 impl OneLeader {
@@ -72,6 +88,37 @@ impl OneLeader {
                     ));
                 }
             }
+            Claim::Changed { index } => _ = self.changes.insert((log, index)),
+            Claim::HasMembers { at, change } => {
+                let newest = self.changes.range((log, 0)..=(log, at)).next_back();
+                if let Some((_, missed)) = newest.filter(|(_, index)| change < Some(*index)) {
+                    return Err(format!("{name} is at index {at}, without the members of index {missed}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// A snapshot replaces entries, and must leave a server with the members that they have set.
+    fn follow_members(&mut self, subject: &Subject, fact: &Fact) -> Result<(), String> {
+        match fact {
+            Fact::Spawning { .. } => _ = self.processes.insert(subject.peer, Process::default()),
+            Fact::LinesLost { .. } | Fact::LogYielded { .. } => _ = self.processes.remove(&subject.peer),
+            _ => {}
+        }
+        let Some(process) = self.processes.get_mut(&subject.peer) else { return Ok(()) };
+
+        match *fact {
+            Fact::SnapshotInstalled { index } => process.installed = Some(index),
+            Fact::MembersChanged { index, .. } => {
+                process.change = Some(index);
+                return self.claim(subject, Claim::Changed { index });
+            }
+            Fact::EntryApplied { .. } if let Some(at) = process.installed.take() => {
+                let change = process.change;
+                return self.claim(subject, Claim::HasMembers { at, change });
+            }
+            _ => {}
         }
         Ok(())
     }
@@ -126,6 +173,7 @@ impl Property for OneLeader {
             self.earlier.retain(|(peer, _), _| *peer != subject.peer);
             self.votes.retain(|(peer, ..), _| *peer != subject.peer);
         }
+        seen.fact().map_or(Ok(()), |fact| self.follow_members(subject, fact))?;
         match seen.fact() {
             Some(Fact::Spawning { .. }) => {
                 self.put_aside(subject.peer);
@@ -247,6 +295,30 @@ mod tests {
         judge.fact("server-2", applied(1, 2)).expect("its log is unknown");
         judge.fact("server-1", log_started(1)).expect("a log");
         judge.fact("server-2", log_started(1)).expect_err("another command of the same log");
+    }
+
+    #[test]
+    fn a_snapshot_brings_the_members_of_its_entries() {
+        let changed = |index| Fact::MembersChanged {
+            index,
+            voters: Vec::new(),
+            stores: Vec::new(),
+            learners: Vec::new(),
+            joint: false,
+        };
+        for (reported, snapshot, holds) in [(5, 9, true), (2, 4, true), (2, 9, false)] {
+            let mut judge = Judge::new(OneLeader::default());
+            for name in ["server-1", "server-2"] {
+                let role = zipnet_core::types::id::Role::Server;
+                for fact in [Fact::Spawning { role, peer: peer(name) }, opened(1), log_started(1)] {
+                    judge.fact(name, fact).unwrap();
+                }
+            }
+            judge.fact("server-1", changed(5)).unwrap();
+            judge.fact("server-2", Fact::SnapshotInstalled { index: snapshot }).unwrap();
+            judge.fact("server-2", changed(reported)).unwrap();
+            assert_eq!(judge.fact("server-2", applied(snapshot + 1, 1)).is_ok(), holds);
+        }
     }
 
     #[test]

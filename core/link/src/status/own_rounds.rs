@@ -285,12 +285,13 @@ mod tests {
     #[test]
     fn each_clause_is_tripped_by_what_it_is_about() {
         let seen = Finalized { round: Round(1), participants: 3, age: Duration::ZERO };
-        let many = || (0..=KEPT as u64).map(Round).collect();
+        let many = || (0..=KEPT as u64).map(Round);
+        let taken = many().map(|round| (round, Time(0))).collect();
         let too_many = format!("the status keeps the history of more than {KEPT} rounds");
         for (rounds, sentence) in [
             (OwnRounds::default(), ""),
-            (OwnRounds { taken: many(), ..OwnRounds::default() }, &too_many),
-            (OwnRounds { declined: many(), ..OwnRounds::default() }, &too_many),
+            (OwnRounds { taken, ..OwnRounds::default() }, &too_many),
+            (OwnRounds { declined: many().collect(), ..OwnRounds::default() }, &too_many),
             (
                 OwnRounds { last: Some((seen, Time(2))), finalized: 1, ..OwnRounds::default() },
                 "the last record's time is after the current time Time(1)",

@@ -1,7 +1,5 @@
 //! Tests of the `links` property.
 
-use std::collections::BTreeSet;
-
 use zipnet_core::machine::{Effect, Input, Outbox};
 use zipnet_core::step::{self, Step};
 use zipnet_core::types::id::Role;

@@ -73,7 +73,7 @@ impl FinishedRounds {
 
 /// Checks every "yes" of a status.
 pub(super) fn check_claims(reading: &Reading<'_>) -> Result<(), String> {
-    let Reading { now, view, status, own, .. } = *reading;
+    let Reading { now, status, own, all, cluster, .. } = *reading;
     if status.ready && own.progress.is_stalled(now) == Some(true) {
         return Err(format!("is ready, but {}", own.progress.age(now)));
     }
@@ -81,7 +81,9 @@ pub(super) fn check_claims(reading: &Reading<'_>) -> Result<(), String> {
         Part::Client(_) => check_client(reading),
         _ if !status.ready => Ok(()),
         Part::Server(part) => check_round(reading, part.round_period + part.round_deadline),
-        Part::Aggregator(_) | Part::Reader(_) => check_round(reading, view.patience.min(PATIENCE_MAX)),
+        // A Byzantine leader can name any period.
+        _ if cluster.has_had_byzantine_server() => check_round(reading, PATIENCE_MAX),
+        Part::Aggregator(_) | Part::Reader(_) => check_round(reading, recent_for(all.finished.period_max())),
     }
 }
 
@@ -161,7 +163,7 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// How long an envelope may count as recent: for a round period and a deadline, or for two periods.
+/// How long a round may count as recent: for a round period and a deadline, or for two periods.
 fn recent_for(period: Duration) -> Duration {
     (period + period.max(DEFAULT_DEADLINE)).clamp(PATIENCE_MIN, PATIENCE_MAX)
 }

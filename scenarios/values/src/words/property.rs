@@ -39,6 +39,7 @@ words! {
         /// Each Raft term has at most one leader, and all servers apply the same commands.
         ///
         /// A server votes for at most one candidate in a term, unless it has lost its disk and so has a new store id.
+        /// A server that catches up by a snapshot has the same members as if it had applied the entries.
         OneLeader = "one-leader",
         /// One honest server hides each message among the honest participants of its round.
         Anonymity = "anonymity",
