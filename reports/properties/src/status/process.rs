@@ -41,7 +41,7 @@ pub(super) struct Process {
     pub(super) relinked_at: Time,
     /// The same for each of these peers.
     link_changes: BTreeMap<PeerId, Time>,
-    /// When its leader last changed, or it last refused a message.
+    /// When its leader last changed, it last refused a message, or it got its first record as a reader.
     pub(super) doubted_at: Time,
     /// The peers whose evidence it has rejected, or that have rejected its own.
     pub(super) unattested: BTreeSet<PeerId>,
@@ -166,6 +166,12 @@ impl Process {
         }
         let Some(fact) = seen.fact() else { return };
         self.reported_at = now;
+        if matches!((fact, &self.part), (Fact::RecordSeen { .. }, Part::Reader(_)))
+            && self.progress.count == 0
+        {
+            self.doubted_at = now;
+        }
+
         match fact {
             Fact::Rejected { kind, reason, .. } if kind == "link" && reason.ends_with("-full") => {
                 self.full_at = Some(now);

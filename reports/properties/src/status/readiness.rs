@@ -24,7 +24,7 @@ const DELIVERY_MAX: Duration = Duration::from_secs(5);
 const HELD_MAX: Duration = Duration::from_secs(10);
 /// How much of the time that one clock has missed the other can fail to show, because it counts whole seconds.
 const CLOCK_RESOLUTION: Duration = Duration::from_secs(2);
-/// How long an idle reader may take to look at its clocks.
+/// How long an idle node may take to look at its clocks.
 const IDLE_MAX: Duration = Duration::from_secs(8);
 
 /// The rounds that have really finished.
@@ -96,7 +96,7 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
     // News that was read just after a freeze may be as old as the freeze.
     let is_doubtful =
         view.finalized.is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
-    // So may news that a new link or a new leader brings.
+    // So may a reader's first records, and news that a new link or a new leader brings.
     let is_undated = now.since(own.relinked_at.max(own.doubted_at)) < PATIENCE_MIN + DELIVERY_MAX;
     if has_round && !is_doubtful && !is_undated && causes.contains_key("awaiting-round") {
         return Err(format!("awaits a round, but {}", own.progress.age(now)));
@@ -106,7 +106,7 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
     let newest = all.truth.envelopes(node).iter().rfind(|envelope| envelope.is_in_record());
     let has_evidence = newest.is_some_and(|newest| {
         let age = now.since(newest.sealed_at) + SLACK;
-        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept(reading, age)
+        newest.is_included == Some(true) && age < PATIENCE_MIN && !may_have_slept(reading, age + IDLE_MAX)
     });
     if lacks_evidence && has_evidence {
         return Err("waits for a confirmed record that lists it, but has a recent one".to_owned());
