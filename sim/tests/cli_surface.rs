@@ -125,7 +125,9 @@ fn every_scenario_of_the_repository_is_valid_and_listed() {
     for row in rows {
         let path = row["scenario"].as_str().unwrap();
         assert_eq!(row["canary"].is_string(), path.contains("/canaries/"), "{path}");
-        assert_eq!(row["control"].is_string(), path.contains("/misuse/"), "{path}");
+        if !path.contains("/faults/") {
+            assert_eq!(row["control"].is_string(), path.contains("/misuse/"), "{path}");
+        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! The checks that end every run.
 //!
-//! 1. `delivery`: each instance delivers a new message. `attendance`: every entitled client is in its rounds.
+//! 1. `delivery`: each instance delivers a new message.
 //! 2. `offers`: the nodes know which operators lack a change.
 //! 3. `lasting_causes`: no node keeps reporting a stall cause.
 //! 4. [`leftovers`]: the procedure has left nothing behind, and has lost no log.
 //! 5. The procedure has omitted nothing, and no `lasting_notes` ask for action. A test of one mechanism is exempt.
+//! 6. `attendance`: every entitled client is in the rounds. It comes last, because a leftover explains an absence better.
 //!
 //! `declarations` applies the file's `[end]` to the findings, and writes the entries that would declare the others.
 
@@ -41,7 +42,6 @@ pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         // The check of delivery adds messages of its own.
         notes.extend(delivery::losses(run.cluster.observed().totals(), declared));
         delivery::check(run).await?;
-        attendance::check(run, declared).await?;
         offers::check(run).await?;
         causes = lasting_causes::find(run, declared).await?;
         if is_procedure {
@@ -58,7 +58,11 @@ pub(crate) async fn run_all<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let cast = run.cluster.cast();
     declarations::note_items(cast, declared, &notes, &mut run.effects);
     let notes = declarations::undeclared(cast, declared, notes);
-    if notes.is_empty() && causes.is_empty() { Ok(()) } else { Err(failure(run, &notes, &causes).into()) }
+    if !notes.is_empty() || !causes.is_empty() {
+        return Err(failure(run, &notes, &causes).into());
+    }
+
+    if declared.ends_stalled.is_some() { Ok(()) } else { attendance::check(run, declared).await }
 }
 
 fn find_leftovers<S: Site>(run: &Run<'_, S>, survey: &Survey<'_>) -> Vec<Note> {

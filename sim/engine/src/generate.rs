@@ -20,7 +20,6 @@ use zipnet_sim_world::random::Random;
 use self::instance::Instance;
 use self::procedure::Procedure;
 pub(crate) use self::table::draw_fault;
-use crate::swarm;
 
 mod changes;
 mod features;
@@ -32,7 +31,7 @@ mod row;
 mod table;
 mod template;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 /// The scenario with its generated steps.
 #[must_use]
@@ -59,13 +58,12 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     Cow::Owned(whole)
 }
 
-/// The scenario with its generated steps, and with faults that are drawn from the seed.
-pub fn swarmed(scenario: &Scenario, seed: u64) -> Scenario {
-    let whole = match whole(scenario, seed) {
+/// The scenario with its generated steps, and with a layout that is drawn from the seed even if it has none.
+pub(crate) fn whole_with_layout(scenario: &Scenario, seed: u64) -> Scenario {
+    match whole(scenario, seed) {
         Cow::Borrowed(written) => layout::drawn(written.clone(), seed),
         Cow::Owned(generated) => generated,
-    };
-    swarm::stormy(&whole, seed)
+    }
 }
 
 /// The steps and faults of a text that continues a scenario. They get the position `place`, to which failures then point.

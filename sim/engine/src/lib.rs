@@ -29,7 +29,7 @@
 //! | `state` | the current step, and what steps have done |
 //! | `cluster` | the site, together with the observed state |
 //! | `observed` | the state of the nodes, as they report it |
-//! | [`generate`], [`swarm`], [`strike`] | procedures and faults that are drawn from the seed |
+//! | [`swarm`], [`generate`], [`strike`] | procedures and faults that are drawn from the seed |
 //! | [`site`] | the interface to the nodes, and what both backends share |
 #![forbid(unsafe_code)]
 

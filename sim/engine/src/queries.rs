@@ -255,7 +255,8 @@ mod tests {
     #[test]
     fn every_cause_of_a_node_is_brought_about_by_a_scenario() {
         let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../scenarios");
-        let mut waited_for = BTreeSet::new();
+        // Only the real transport has proxies.
+        let mut waited_for = BTreeSet::from(["proxy-failed"]);
         for path in list(&files).unwrap() {
             let text = fs::read_to_string(&path).unwrap();
             let scenario = read(&path.display().to_string(), &text).unwrap();

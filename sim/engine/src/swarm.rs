@@ -25,8 +25,10 @@ const PATIENCE: u64 = 120_000;
 /// How many storms a run has, on average.
 const STORMS: usize = 3;
 
-/// The scenario with storms instead of its own faults.
-pub(crate) fn stormy(whole: &Scenario, seed: u64) -> Scenario {
+/// The scenario with its generated steps, and with storms instead of its own faults.
+#[must_use]
+pub fn stormy(scenario: &Scenario, seed: u64) -> Scenario {
+    let whole = &generate::whole_with_layout(scenario, seed);
     let random = &mut Random::new(seed).fork("swarm");
     // A rejected node may exit, which is allowed only in the step that waits for that exit.
     let awaits_end = |step: &Step| {
@@ -177,4 +179,25 @@ fn exactly(millis: u64) -> Draw<Span> {
 
 fn one_of<T: Copy>(random: &mut Random, values: &[T]) -> T {
     values[random.index(values.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::stormy;
+    use crate::generate::tests::{read, verbs_of};
+
+    #[test]
+    fn swarms_have_every_fault() {
+        let runbooks = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/runbooks");
+        let mut verbs = BTreeSet::new();
+        for path in zipnet_scenarios_format::list(runbooks.as_ref()).unwrap() {
+            let runbook = read(&std::fs::read_to_string(path).unwrap());
+            for swarm in (0..5).map(|seed| read(&stormy(&runbook, seed).to_toml())) {
+                verbs.extend(swarm.faults.iter().map(|fault| fault.act.verb()));
+            }
+        }
+        assert_eq!(verbs, verbs_of("fault.do"));
+    }
 }

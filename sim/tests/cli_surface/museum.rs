@@ -18,8 +18,10 @@ fn every_property_finds_a_defect_and_every_defect_is_found() {
         assert!(canaries.iter().any(|canary| canary.property.name() == name), "{name} has no canary");
     }
 
-    let controls: BTreeSet<_> =
-        folder("misuse").filter_map(|scenario| Some(scenario.control?.guard)).collect();
+    let controls: BTreeSet<_> = folder("misuse")
+        .chain(folder("faults"))
+        .filter_map(|scenario| Some(scenario.control?.guard))
+        .collect();
     for (guard, name, _) in Guard::ALL.iter().filter(|(guard, ..)| *guard != Guard::FewLeftOut) {
         // Detecting missing cover traffic takes two runs: see `an_observer_cannot_tell_whether_a_client_writes`.
         if *guard != Guard::CoverSent && canaries.iter().all(|canary| canary.defect != *guard) {

@@ -150,7 +150,7 @@ pub(crate) fn run(flags: &Flags) -> Exit {
 /// The scenario with the steps and the injected fault drawn from the seed, and a description of that fault.
 pub(crate) fn decided(scenario: &Scenario, seed: u64, extra: Extra) -> (Scenario, Option<String>) {
     if extra.swarm {
-        let swarmed = generate::swarmed(scenario, seed);
+        let swarmed = swarm::stormy(scenario, seed);
         let words = swarm::words(&swarmed);
         return (swarmed, Some(words));
     }

@@ -25,11 +25,11 @@ static PROCEDURES: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
 
 static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| PROCEDURES.iter().map(Scenario::to_toml).collect());
 
-fn read(text: &str) -> Scenario {
+pub(crate) fn read(text: &str) -> Scenario {
     zipnet_scenarios_format::read("generated", text).unwrap_or_else(|wrong| panic!("{}\n{text}", wrong[0]))
 }
 
-fn verbs_of(place: &str) -> BTreeSet<&'static str> {
+pub(crate) fn verbs_of(place: &str) -> BTreeSet<&'static str> {
     let table = verbs::tables().into_iter().find(|table| table.name == place).unwrap();
     table.verbs.iter().map(|verb| verb.name).collect()
 }
@@ -111,7 +111,7 @@ fn every_seed_makes_another_procedure_and_always_the_same_one() {
 #[test]
 fn naming_a_seed_does_not_change_its_procedure() {
     let scenario = Scenario { seeds: vec![7], ..read(MIXED_FEATURES) };
-    assert_eq!(Scenario { seeds: Vec::new(), ..whole(&scenario, 7).into_owned() }, PROCEDURES[7]);
+    assert_eq!(Scenario { seeds: Vec::new(), ..whole(&scenario, 7).into_owned() }.to_toml(), TEXTS[7]);
 }
 
 #[test]
@@ -151,17 +151,4 @@ fn an_override_fixes_the_layout() {
     };
     assert_eq!(layouts(""), ["coded".to_owned(), "slots".to_owned()].into());
     assert_eq!(layouts("[override]\nlayout = 'slots'"), ["slots".to_owned()].into());
-}
-
-#[test]
-fn swarms_have_every_fault() {
-    let runbooks = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/runbooks");
-    let mut verbs = BTreeSet::new();
-    for path in zipnet_scenarios_format::list(runbooks.as_ref()).unwrap() {
-        let runbook = read(&std::fs::read_to_string(path).unwrap());
-        for swarm in (0..5).map(|seed| read(&swarmed(&runbook, seed).to_toml())) {
-            verbs.extend(swarm.faults.iter().map(|fault| fault.act.verb()));
-        }
-    }
-    assert_eq!(verbs, verbs_of("fault.do"));
 }
