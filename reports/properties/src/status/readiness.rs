@@ -34,7 +34,7 @@ pub(super) struct FinishedRounds {
     rounds: LiteMap<LogId, Round>,
     /// When a server first applied the newest round of all.
     newest_at: Option<Time>,
-    /// When a server last did so. One that has lagged tells the other roles of it only then.
+    /// When a server last did so, or got that round's last signature. The other roles can learn of it only then.
     announced_at: Option<Time>,
     /// The last time at which a fault was active or a server ended.
     disturbed_at: Time,
@@ -62,6 +62,11 @@ impl FinishedRounds {
             if *newest == end.round && !matches!(seen, Seen::Fact(Fact::ReadAgain { .. })) {
                 self.announced_at = Some(now);
             }
+        }
+        if let Seen::Fact(Fact::RecordConfirmed { round, .. }) = seen
+            && self.rounds.values().any(|newest| newest == round)
+        {
+            self.announced_at = Some(now);
         }
         if let Seen::Configured(config) = seen
             && let Part::Server(part) = &config.part
