@@ -122,8 +122,11 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
 /// Checks that a round has finished within `age_max`, apart from the time that its news can take.
 fn check_round(reading: &Reading<'_>, age_max: Duration) -> Result<(), String> {
     let finished = &reading.all.finished;
-    let is_server = matches!(reading.own.part, Part::Server(_));
-    let Some(newest_at) = finished.newest_at.max(finished.announced_at.filter(|_| !is_server)) else {
+    let newest_at = match reading.own.part {
+        Part::Server(_) => finished.newest_at,
+        _ => finished.newest_at.max(finished.announced_at),
+    };
+    let Some(newest_at) = newest_at else {
         return Err("is ready, but no round has finished".to_owned());
     };
 

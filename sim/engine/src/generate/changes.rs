@@ -65,7 +65,9 @@ pub(super) fn add_server(procedure: &mut Procedure, sibling: Node) -> Option<()>
 /// A server that starts before it is listed is refused, and tries again.
 fn start_server(procedure: &mut Procedure, operator: Option<Node>) -> Option<Node> {
     let new = procedure.instance.add(Kind::Server)?;
-    operator.inspect(|operator| procedure.instance.assign(new, *operator));
+    if let Some(operator) = operator {
+        procedure.instance.assign(new, operator);
+    }
     let lists = "allow-servers = { node = $servers, servers = $listed_servers };
         allow-clients = { node = $node, clients = $listed_clients }";
     procedure.act("add-server", new, &format!("<START; {lists}|{lists}; START>"));
@@ -84,7 +86,9 @@ pub(super) fn remove_server(procedure: &mut Procedure, server: Node) -> Option<(
     procedure.release(&[server]);
     let remaining = procedure.instance.named("stated", server).into_iter().find(|other| *other != server);
     procedure.instance.remove(server);
-    remaining.inspect(|sibling| procedure.act("unname", *sibling, STATE_SERVERS));
+    if let Some(sibling) = remaining {
+        procedure.act("unname", sibling, STATE_SERVERS);
+    }
 
     let row = if procedure.random.permille(500) {
         Row::does("retire", &[], "retire = { node = $node }")
@@ -98,7 +102,9 @@ pub(super) fn remove_server(procedure: &mut Procedure, server: Node) -> Option<(
 
 /// One statement names the new server and drops the old one.
 pub(super) fn replace_server(procedure: &mut Procedure, old: Node) -> Option<()> {
-    procedure.instance.spare(Kind::Server).filter(|_| procedure.instance.may_lose_a_server())?;
+    if procedure.instance.spare(Kind::Server).is_none() || !procedure.instance.may_lose_a_server() {
+        return None;
+    }
     procedure.await_majority()?;
     start_server(procedure, procedure.instance.operator_of(old))?;
     remove_server(procedure, old)

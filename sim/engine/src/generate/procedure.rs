@@ -69,8 +69,12 @@ impl Procedure {
             faults: String::new(),
             taken: scenario.ids().map(str::to_owned).collect(),
         };
-        let enabled = Vec::from_iter(ROWS.iter().filter(|_| procedure.random.permille(500)));
-        let mut lots = Vec::from_iter(enabled.into_iter().flat_map(|row| (0..row.weight).map(move |_| row)));
+        let mut lots = Vec::new();
+        for row in ROWS {
+            if procedure.random.permille(500) {
+                lots.extend((0..row.weight).map(|_| row));
+            }
+        }
 
         for _ in 0..count {
             procedure.random.shuffle(&mut lots);
@@ -162,7 +166,9 @@ impl Procedure {
         let nodes = |placeholder: &str| {
             if let Some(all) = placeholder.strip_prefix("some_") {
                 let mut random = subsets.fork(all);
-                return self.instance.named(all, node).into_iter().filter(|_| random.permille(500)).collect();
+                let mut some = self.instance.named(all, node);
+                some.retain(|_| random.permille(500));
+                return some;
             }
             match placeholder.strip_prefix("running_") {
                 Some(all) => {

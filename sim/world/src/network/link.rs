@@ -179,11 +179,11 @@ impl Connection for SimConnection {
         let send = |(channel, message)| {
             let is_throttled = network.act(|state, effects| {
                 state.send(*id, *side, channel, message, effects).map(|()| effects.is_throttled)
-            });
-            if let (Some(tap), Ok(true)) = (tap, &is_throttled) {
+            })?;
+            if is_throttled && let Some(tap) = tap {
                 tap.throttled(*peer);
             }
-            is_throttled.map(drop)
+            Ok(())
         };
         match tap {
             Some(tap) => tap.sends(*peer, channel, message).into_iter().try_for_each(send),
