@@ -189,8 +189,8 @@ pub enum Seen<'a> {
         /// Whether the node itself is free of all faults from here on.
         over: bool,
     },
-    /// The [`Seen::Hindered`] that follows begins a fault which only throttles the node's UDP.
-    UdpThrottled {
+    /// The [`Seen::Hindered`] that follows begins a fault which only throttles one of the node's routes.
+    RouteThrottled {
         /// The bytes per second that pass in each direction.
         bandwidth: u64,
         /// Whether records reach the node with their empty slots.
@@ -345,7 +345,7 @@ impl<'a> Seen<'a> {
             | Self::Misreports(_)
             | Self::Drifts { .. }
             | Self::SignsLate
-            | Self::UdpThrottled { .. }
+            | Self::RouteThrottled { .. }
             | Self::SignaturesDelayed { .. }
             | Self::Paused { .. }
             | Self::Tampers { .. }

@@ -2,7 +2,7 @@
 //!
 //! Rounds continue without a server or client that is away, so no other property notices if it never rejoins. The
 //! module `attendance` lets a connected client miss no round at all, unless a fault affects it. The module
-//! `throttling` does not accept throttled UDP as a lasting excuse.
+//! `throttling` does not accept a throttled route as a lasting excuse.
 
 mod attendance;
 mod delays;

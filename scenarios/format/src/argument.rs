@@ -12,7 +12,8 @@ use crate::reader::{Reader, Value, found};
 use crate::value::{Draw, Drawn, Int, NotSpan, Scalar, Share, Span, Spread};
 use crate::words::{
     Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Guard, Hosting, Layout, LogEvent,
-    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update, Word,
+    Metric, Outcome, Plan, Platform, Property, Reason, Route, Signal, Since, Stat, State, Subject, Update,
+    Word,
 };
 
 /// Quotes a TOML string, on one line.
@@ -313,8 +314,8 @@ macro_rules! word_arguments {
 }
 
 word_arguments!(
-    Apply, Cause, Deviation, Disk, Damage, DiskFate, Foretold, Hosting, Guard, Layout, LeavesKind, LogEvent,
-    Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
+    Apply, Cause, Deviation, Disk, Damage, DiskFate, Foretold, Hosting, Guard, Layout, Route, LeavesKind,
+    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, Stat, State, Subject, Update,
     Corruption
 );
 

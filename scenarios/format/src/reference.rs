@@ -8,7 +8,8 @@ use crate::omission::Omission;
 use crate::verbs::{Always, PlaceTable, Row, Verb, Verbs as _, tables};
 use crate::words::{
     Apply, Cause, Corruption, Damage, Deviation, Disk, DiskFate, Foretold, Hosting, Layout, Leftover,
-    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Signal, Since, State, Subject, Update, Word,
+    LogEvent, Metric, Outcome, Plan, Platform, Property, Reason, Route, Signal, Since, State, Subject,
+    Update, Word,
 };
 
 #[path = "../../../core/facts/src/manual.rs"]
@@ -104,6 +105,7 @@ fn value_lists() -> Vec<(&'static str, Shape)> {
         ("Web server behavior", Hosting::shape()),
         ("File corruption", Corruption::shape()),
         ("Layout", Layout::shape()),
+        ("Route", Route::shape()),
         ("Binary behavior", Apply::shape()),
         ("Platform condition", Platform::shape()),
         ("Collateral update", Update::shape()),

@@ -65,6 +65,16 @@ words! {
 }
 
 words! {
+    /// What carries a client's packets.
+    Route {
+        /// Datagrams, which clients prefer.
+        Udp = "udp",
+        /// A client's second choice.
+        Tcp = "tcp",
+    }
+}
+
+words! {
     /// The kind of random decision that a choice records. It determines the choice's subject.
     Concern {
         /// The whole run. The subject is `end`, `founder` or `operator`.

@@ -436,8 +436,8 @@ pub enum NodeFault {
     SlowCpu(Duration),
     /// The monotonic clock advances by this many milliseconds per second.
     Drift(u64),
-    /// Its UDP connections share this many bytes per second, in each direction.
-    ThrottledUdp(u64),
+    /// Its connections on this route share this many bytes per second, in each direction.
+    Throttled(words::Route, u64),
     /// It also replays earlier messages.
     Repeats,
     /// It also sends forged messages.

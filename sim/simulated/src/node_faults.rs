@@ -35,17 +35,17 @@ impl Machines {
                 self.collector.look(node, now, Seen::Drifts { over: !begins });
                 host.processor().drift(now, if begins { speed } else { RIGHT });
             }
-            NodeFault::ThrottledUdp(bandwidth) => {
-                // A node behind a proxy sends no UDP.
+            NodeFault::Throttled(route, bandwidth) => {
+                // A node behind a proxy uses neither route.
                 if self.orders_clients && self.cast.get(node).role == Role::Client {
                     return;
                 }
                 if begins {
                     let has_full_records = !self.compact_records;
-                    self.collector.look(node, now, Seen::UdpThrottled { bandwidth, has_full_records });
+                    self.collector.look(node, now, Seen::RouteThrottled { bandwidth, has_full_records });
                 }
-                hinders("throttled UDP");
-                self.simulation.network().throttle_udp(self.index(node), begins.then_some(bandwidth));
+                hinders(&format!("throttled {route}"));
+                self.simulation.network().throttle(self.index(node), route, begins.then_some(bandwidth));
             }
             NodeFault::Repeats => {
                 self.collector.look(node, now, Seen::Repeats);

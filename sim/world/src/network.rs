@@ -27,7 +27,9 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_link::connection::allowance::Allowance;
+use zipnet_link::connection::route::Route;
 use zipnet_node::world::{Address, Channel};
+use zipnet_scenarios_values::words;
 
 use crate::chain::{NodeIndex, Recorder};
 use crate::chance::Chance;
@@ -131,15 +133,17 @@ impl Network {
         }
     }
 
-    /// Limits the bytes per second that a node's UDP connections share in each direction, or lifts that limit.
-    pub fn throttle_udp(&self, node: NodeIndex, bandwidth: Option<u64>) {
+    /// Limits the bytes per second that a node's connections on a route share in each direction, or lifts that limit.
+    pub fn throttle(&self, node: NodeIndex, route: words::Route, bandwidth: Option<u64>) {
+        let route = match route {
+            words::Route::Udp => Route::Udp,
+            words::Route::Tcp => Route::Tcp,
+        };
         self.act(|state, effects| {
             state.counts.models += 1;
-            state.fault(&format!("throttle UDP of {node} to {bandwidth:?}"));
-            match bandwidth {
-                Some(bandwidth) => state.udp_throttles.insert(node, bandwidth),
-                None => state.udp_throttles.remove(&node),
-            };
+            state.fault(&format!("throttle {node} {route} to {bandwidth:?}"));
+            state.throttles.retain(|(other, limited, _)| (*other, *limited) != (node, route));
+            state.throttles.extend(bandwidth.map(|bandwidth| (node, route, bandwidth)));
             state.requeue(effects);
         });
     }

@@ -10,7 +10,7 @@
 //! | one round, by a connected client | a fault at that client; a fault, restart, stall or operator's action at a server or an aggregator; a network delay that can make its envelope late | [`ROUNDS_SETTLE`] |
 //! | one round, by a client | it has lost its link with the aggregator, declined a header, or was barred or rejected | the round that is due |
 //! | more than [`ROUNDS_MISSED_MAX`] in a row, by any node | its own fault or start | [`REJOIN`] |
-//! | [`THROTTLED_ROUNDS_MAX`] in a row, by a client with throttled UDP | it has lost a link with an aggregator before | [`ROUTE_BACKOFF`] |
+//! | [`THROTTLED_ROUNDS_MAX`] in a row, by a client with a throttled route | it has lost a link with an aggregator before | [`ROUTE_BACKOFF`] |
 //! | the same | its records are not compact, and wait for the throttle | the time for [`THROTTLED_RECORDS`] |
 //! | a round, by everyone, because it is abandoned | a fault, start, exit, stall or change of membership at any node | [`ROUNDS_SETTLE`] |
 //! | the same | it had too few envelopes, or it ended at once after a server had declined a header | that round |
@@ -31,7 +31,7 @@ pub(crate) const REJOIN: Duration = Duration::from_secs(60);
 /// out of up to eight rosters, and a client or reader must find its aggregator again after a fault there.
 pub(crate) const ROUNDS_MISSED_MAX: u64 = 12;
 
-/// A client whose only fault is throttled UDP is in one of so many rounds (`participation`).
+/// A client whose only fault is a throttled route is in one of so many rounds (`participation`).
 pub(crate) const THROTTLED_ROUNDS_MAX: u64 = 10;
 
 /// Those rounds begin once so many full records can have passed the throttle: one that was under way, and those of the

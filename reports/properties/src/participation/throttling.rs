@@ -1,4 +1,4 @@
-//! A client whose only fault is throttled UDP is in one of ten rounds, because TCP works.
+//! A client whose only fault is a throttle on one route is in one of ten rounds, because the other works.
 //!
 //! This holds while all nodes are honest and use TCP, and no fault affects a server or an aggregator. Rounds that are
 //! abandoned count too, unless another client may be the cause. A client learns of its rounds through the throttle, so
@@ -47,9 +47,9 @@ struct OpenRound {
 #[derive(Debug, Default)]
 struct Client {
     name: String,
-    udp: Udp,
-    /// When the records that show its absence can have passed the throttle.
-    informed_at: Time,
+    throttle: Throttle,
+    /// When the records that show its absence can have passed the throttle, and an earlier back-off has ended.
+    may_wait_until: Time,
     /// How many rounds it has missed since it was in one. `None` if it may have another reason to miss them.
     missed: Option<u64>,
     /// Whether another client has had trouble since then, which can stall rounds.
@@ -59,13 +59,13 @@ struct Client {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Udp {
+enum Throttle {
     #[default]
-    Free,
+    None,
     /// The next change of its faults is the start of a throttle.
     Announced,
     /// A throttle is its only fault.
-    Throttled,
+    Active,
 }
 
 impl Throttling {
@@ -104,28 +104,31 @@ impl Throttling {
     fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
         let client = self.clients.entry(subject.peer).or_default();
         match seen {
-            Seen::UdpThrottled { bandwidth, has_full_records } if !cluster.is_faulty(subject.node) => {
+            Seen::RouteThrottled { bandwidth, has_full_records } if !cluster.is_faulty(subject.node) => {
                 let bytes = if has_full_records { self.record_bytes * grace::THROTTLED_RECORDS } else { 0 };
-                client.informed_at = now.after(Duration::from_millis(bytes * 1_000 / bandwidth));
-                client.udp = Udp::Announced;
+                let informed_at = now.after(Duration::from_millis(bytes * 1_000 / bandwidth));
+                client.may_wait_until =
+                    client.backoff.map_or(informed_at, |(_, until)| until.max(informed_at));
+                client.throttle = Throttle::Announced;
                 client.name.clone_from(&subject.name);
                 return;
             }
             // Only an earlier change of route can delay the next one, and each ends a link.
-            Seen::Fact(Fact::Unlinked { role: Role::Aggregator, reason: None, .. })
-                if client.udp == Udp::Free =>
-            {
+            Seen::Fact(Fact::Unlinked { role: Role::Aggregator, reason: None, .. }) => {
                 let [first, longest] = grace::ROUTE_BACKOFF;
                 let wait = client.backoff.map_or(first, |(last, _)| (last * 2).min(longest));
                 client.backoff = Some((wait, now.after(wait)));
                 return;
             }
-            _ if seen.is_fault_change() && client.udp == Udp::Announced => client.udp = Udp::Throttled,
+            _ if seen.is_fault_change() && client.throttle == Throttle::Announced => {
+                client.throttle = Throttle::Active
+            }
             _ if seen.is_fault_change() => {
-                client.udp = Udp::Free;
+                client.throttle = Throttle::None;
                 client.missed = None;
             }
             Seen::Started(_) | Seen::Killed | Seen::Exited { .. } | Seen::Fact(Fact::Departing) => {
+                client.throttle = Throttle::None;
                 client.missed = None;
                 client.backoff = None;
             }
@@ -168,12 +171,14 @@ impl Throttling {
         if ended.is_repeat || self.lacks_tcp || !is_calm || !cluster.is_benign() {
             return Ok(());
         }
-        for (peer, client) in self.clients.iter_mut().filter(|(_, client)| client.udp == Udp::Throttled) {
+        for (peer, client) in
+            self.clients.iter_mut().filter(|(_, client)| client.throttle == Throttle::Active)
+        {
             let Some(missed) = &mut client.missed else { continue };
             self.cases += 1;
 
             let is_included = ended.is_finalized && ended.participants.contains(peer);
-            let may_wait = now < client.informed_at || client.backoff.is_some_and(|(_, until)| now < until);
+            let may_wait = now < client.may_wait_until;
             let is_general_stall = !ended.is_finalized && client.shares_blame;
             if is_included || may_wait || is_general_stall {
                 continue;
@@ -181,7 +186,7 @@ impl Throttling {
             *missed += 1;
             if *missed >= grace::THROTTLED_ROUNDS_MAX {
                 return Err(format!(
-                    "only UDP is throttled at {}, but it was in none of the {missed} rounds up to {}",
+                    "only one route is throttled at {}, but it was in none of the {missed} rounds up to {}",
                     client.name, ended.id.1
                 ));
             }
@@ -216,7 +221,7 @@ mod tests {
     use crate::sample::{Judge, opened, peer, record};
 
     const THROTTLE: [Seen<'_>; 2] =
-        [Seen::UdpThrottled { bandwidth: 1_024, has_full_records: false }, Seen::Hindered { over: false }];
+        [Seen::RouteThrottled { bandwidth: 1_024, has_full_records: false }, Seen::Hindered { over: false }];
 
     /// The first round, of 3 s each, whose opening shows a violation. client-1 was in round 1, and then gets a throttle
     /// between the observations `before` and `after`.

@@ -104,7 +104,7 @@ fn argument_lacks(act: &FaultDo) -> Option<&'static str> {
         | FaultDo::Omit { lasts, .. }
         | FaultDo::SlowCpu { lasts, .. }
         | FaultDo::Narrow { lasts, .. }
-        | FaultDo::ThrottleUdp { lasts, .. }
+        | FaultDo::Throttle { lasts, .. }
         | FaultDo::Drift { lasts, .. } => (longest(lasts) == 0).then_some("a `lasts` above zero"),
     }
 }

@@ -5,7 +5,7 @@ use crate::argument::Latency;
 use crate::body::{Argument as _, Body};
 use crate::node::{NodeRef, Nodes};
 use crate::value::{Draw, Int, Permille, Share, Span, Spread};
-use crate::words::DiskFate;
+use crate::words::{DiskFate, Route};
 
 verbs! {
     /// What a fault does each time it fires.
@@ -238,14 +238,14 @@ verbs! {
             /// It replaces the network's `bandwidth_kib` on the node's links, even if that is lower.
             kib: Int<1, 1_000_000>,
         }
-        /// Limits the bandwidth of a node's UDP connections, and leaves TCP alone.
+        /// Limits the bandwidth of a node's connections on one route, and leaves the other alone.
         ///
-        /// Clients and readers of an `ordered` network use no UDP. A live run leaves this fault out.
+        /// Clients and readers of an `ordered` network use neither. A live run leaves this fault out.
         ///
         /// ```toml
-        /// do.throttle-udp = { target = "client-1", mean_gap = "30s", lasts = "2m", kib = 4 }
+        /// do.throttle = { target = "client-1", mean_gap = "30s", lasts = "2m", route = "udp", kib = 4 }
         /// ```
-        ThrottleUdp = "throttle-udp" {
+        Throttle = "throttle" {
             /// The affected node. A selector is evaluated again for each injection.
             target: NodeRef,
             /// The mean of the random time before each injection.
@@ -254,6 +254,8 @@ verbs! {
             mean_gap: Span,
             /// How long each injection lasts.
             lasts: Spread<Span>,
+            /// The route that is limited.
+            route: Route,
             /// The bandwidth in KiB per second, in each direction.
             kib: Int<1, 1_000_000>,
         }
@@ -327,7 +329,7 @@ impl FaultDo {
             | Self::Omit { target, mean_gap, .. }
             | Self::SlowCpu { target, mean_gap, .. }
             | Self::Narrow { target, mean_gap, .. }
-            | Self::ThrottleUdp { target, mean_gap, .. }
+            | Self::Throttle { target, mean_gap, .. }
             | Self::Reset { target, mean_gap, .. }
             | Self::Drift { target, mean_gap, .. }
             | Self::Clock { target, mean_gap, .. } => (target, *mean_gap),

@@ -171,7 +171,7 @@ words! {
         /// A client or aggregator registers its next bundle under an epoch of 2^62 or more, and a follower approves an
         /// invented aggregator with the highest epoch. Some other messages get a copy with one extreme number.
         SignExtremes = "sign-extremes",
-        /// An aggregator or relay drops one client's envelopes, and strips a signature from its records.
+        /// An aggregator or relay drops one client's envelopes, and strips a signature from its records and aborts.
         ///
         /// That is the first client to send an envelope. No confirmed record tells it that it is left out.
         StripSignatures = "strip-signatures",

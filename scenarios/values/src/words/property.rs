@@ -109,10 +109,10 @@ words! {
         /// No round is abandoned for lack of a header signature or partial that a server made at least nine fault-free
         /// seconds earlier. This is checked only until a server becomes Byzantine.
         Pace = "pace",
-        /// Nodes get the connections that they need, and messages arrive unchanged and in order.
+        /// Nodes get the connections that they need, and send what their state machines emit, in that order.
         ///
-        /// Nodes that refuse or cannot reach each other need no connection. Faults that change or drop messages on
-        /// purpose are among the exceptions.
+        /// Nodes that refuse or cannot reach each other need no connection. The simulated network asserts its own
+        /// order.
         Links = "links",
         /// A reader delivers each confirmed record once and in order, or reports a gap.
         Reading = "reading",

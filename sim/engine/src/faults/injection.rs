@@ -142,8 +142,8 @@ pub(super) fn attempt(
         FaultDo::Lossy { lasts, loss, .. } => (lasts, Impairment::Link(LinkFault::lossy(loss))),
         FaultDo::Narrow { lasts, kib, .. } => (lasts, Impairment::Link(LinkFault::Narrow(kib.get() * 1_024))),
 
-        FaultDo::ThrottleUdp { lasts, kib, .. } => {
-            (lasts, Impairment::Node(NodeFault::ThrottledUdp(kib.get() * 1_024)))
+        FaultDo::Throttle { lasts, route, kib, .. } => {
+            (lasts, Impairment::Node(NodeFault::Throttled(*route, kib.get() * 1_024)))
         }
         FaultDo::SlowDisk { lasts, takes, .. } => {
             (lasts, Impairment::Node(NodeFault::SlowDisk(takes.duration())))

@@ -26,6 +26,10 @@ pub(super) fn change_address(procedure: &mut Procedure, node: Node) -> Option<()
     if node.role == Role::Aggregator && procedure.instance.has(Given::Relays) {
         return None;
     }
+    // Each spare server can take another of those addresses away.
+    if node.role == Role::Server {
+        procedure.instance.take_spare(Kind::Server)?;
+    }
     procedure.begin(
         Row::does("move", &[], "<STOP|CRASH>; change-address = { node = $node }").down_until("START"),
         node,
@@ -78,7 +82,7 @@ pub(super) fn remove_server(procedure: &mut Procedure, server: Node) -> Option<(
     let is_last_of_operator = procedure.instance.named("stated", server) == [server];
     if procedure.instance.all(Kind::Server).len() <= SERVERS_MIN
         || is_last_of_operator
-        || !procedure.instance.may_lose_a_server()
+        || procedure.instance.has_lost_an_unstated_server()
     {
         return None;
     }
@@ -102,7 +106,7 @@ pub(super) fn remove_server(procedure: &mut Procedure, server: Node) -> Option<(
 
 /// One statement names the new server and drops the old one.
 pub(super) fn replace_server(procedure: &mut Procedure, old: Node) -> Option<()> {
-    if procedure.instance.spare(Kind::Server).is_none() || !procedure.instance.may_lose_a_server() {
+    if procedure.instance.spare(Kind::Server).is_none() || procedure.instance.has_lost_an_unstated_server() {
         return None;
     }
     procedure.await_majority()?;

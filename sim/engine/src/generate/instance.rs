@@ -156,10 +156,14 @@ impl Instance {
         self.spares.iter().copied().find(|node| self.is(*node, kind))
     }
 
+    /// Takes a node out of the spares, if there is one.
+    pub(super) fn take_spare(&mut self, kind: Kind) -> Option<Node> {
+        self.spares.take(&self.spare(kind)?)
+    }
+
     /// Makes a spare node part of the instance, if there is one.
     pub(super) fn add(&mut self, kind: Kind) -> Option<Node> {
-        let node = self.spare(kind)?;
-        self.spares.remove(&node);
+        let node = self.take_spare(kind)?;
         self.nodes.insert(node);
         self.listed_servers.extend((kind == Kind::Server).then_some(node));
         Some(node)
@@ -187,8 +191,8 @@ impl Instance {
     }
 
     /// Without statements, a node that is away for more than one removal no longer recognizes the committee.
-    pub(super) fn may_lose_a_server(&self) -> bool {
-        self.has(Given::Descriptor) || self.listed_servers == self.all(Kind::Server)
+    pub(super) fn has_lost_an_unstated_server(&self) -> bool {
+        !self.has(Given::Descriptor) && self.listed_servers != self.all(Kind::Server)
     }
 
     pub(super) const fn first_voters(&self) -> usize {

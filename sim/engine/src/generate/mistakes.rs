@@ -1,6 +1,6 @@
 //! Starts with one wrong setting that is then corrected, for every variable that a scenario can set.
 
-use zipnet_facts::variable::{GATED_READERS, Holds, PROXY, RELAY_OF, RELAYS, TCP};
+use zipnet_facts::variable::{GATED_READERS, Holds, NEW_LOG, PROXY, RELAY_OF, RELAYS, TCP};
 use zipnet_facts::{VARIABLES, Variable};
 
 use super::instance::{Kind, Node};
@@ -45,7 +45,10 @@ pub(super) fn start_with_a_wrong_setting(procedure: &mut Procedure, node: Node) 
     let is_narrow = procedure.random.permille(400);
     let is_candidate = |variable: &&Variable| {
         let decides = matches!(variable.holds, Holds::Name | Holds::Secret | Holds::Flag);
-        variable.roles.contains(&node.role) && !wrong_values(variable).is_empty() && (decides || !is_narrow)
+        // A new log may have no record yet, and would then rightly give way to a newer one.
+        let ends_log = variable.name == NEW_LOG && procedure.loses_log;
+        let is_possible = variable.roles.contains(&node.role) && !wrong_values(variable).is_empty();
+        is_possible && !ends_log && (decides || !is_narrow)
     };
     let variable = *procedure.random.pick(&Vec::from_iter(VARIABLES.iter().filter(is_candidate)))?;
     let value = *procedure.random.pick(wrong_values(variable))?;

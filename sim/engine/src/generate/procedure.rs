@@ -9,7 +9,7 @@ use zipnet_sim_world::random::Random;
 
 use super::instance::{Instance, Kind, Node};
 use super::row::{Begin, Hold, Needs, Row};
-use super::table::{ABBREVIATIONS, ROWS};
+use super::table::{ABBREVIATIONS, ROWS, fill_fault};
 use super::template::{self, log_uniform};
 
 /// The milliseconds from one row to the next. Most changes take only a few round trips, so many gaps are short.
@@ -102,7 +102,7 @@ impl Procedure {
         let mut nodes = Vec::from_iter(nodes.into_iter().filter(|node| node.role == role));
         self.random.shuffle(&mut nodes);
 
-        let is_alone = row.costs_a_vote || matches!(row.holds, Hold::Shared(_));
+        let is_alone = row.costs_a_vote || matches!(row.holds, Hold::Shared(_) | Hold::Once);
         let count = match row.begins {
             Begin::Change(change) => return change(self, nodes[0]),
             _ if is_alone || !self.random.permille(SEVERAL_PERMILLE) => 1,
@@ -218,8 +218,7 @@ impl Procedure {
         if let Begin::Fault(fault) = row.begins {
             // A fault without a duration of its own recurs once in each step.
             let times = if fault.contains("LASTS") { "" } else { "times = 1\n" };
-            let fault = fault.replace("AIM", &format!("target = '{node}', mean_gap = '1ms'"));
-            let fault = template::draw(&fault.replace("LASTS", "lasts = '1h'"), &mut self.random);
+            let fault = fill_fault(fault, &node.to_string(), "'1ms'", "'1h'", &mut self.random);
             let during = Vec::from_iter(self.steps[first_step..].iter().map(|step| &step.id));
             let Step { id, say, .. } = &self.steps[first_step];
             writeln!(self.faults, "\n[[fault]]\nid = '{id}-fault'\nsay = '{say}'").expect("it is a string");
@@ -269,6 +268,12 @@ impl Procedure {
     fn await_health(&mut self) {
         self.await_votes();
         let servers = self.instance.all(Kind::Server);
+        // No statement tells these clients of a removal, and their settings may name only that server.
+        if self.instance.has_lost_an_unstated_server() {
+            let actions = "stop = { node = $clients, within = '2m' }; start = { node = $clients, bootstrap = $servers }";
+            self.act("update-clients", servers[0], actions);
+        }
+
         let clients = self.instance.all(Kind::Client).len();
         let conditions = format!(
             "until = [\n{{ rounds-finalized = {{ count = 12, within = '5m' }} }},\n\

@@ -67,7 +67,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::fault("slow-link", &[Any], "slow = { AIM, LASTS, latency = { median = '<100..900>ms', p99 = '2s' } }"),
     Row::fault("lossy-link", &[Any], "lossy = { AIM, LASTS, loss = { permille = <50..400> } }"),
     Row::fault("narrow-link", &[Any], "narrow = { AIM, LASTS, kib = <8..128> }"),
-    Row::fault("throttled-udp", &[Client], "throttle-udp = { AIM, LASTS, kib = <1|2|4> }").lasting(15_000, 150_000),
+    Row::fault("throttle", &[Client], "throttle = { AIM, LASTS, route = '<udp|udp|tcp>', kib = <1|2|4> }").lasting(15_000, 150_000),
     Row::fault("reset", &[Any], "reset = { AIM }").lasting(100, 5_000).weight(3),
     Row::change("move", &[Server, Aggregator], changes::change_address).holding(Once),
 
@@ -145,10 +145,10 @@ pub(super) const ROWS: &[Row] = &[
     Row::fault("forge", &[Any], "forge = { AIM, LASTS }").given(&[Tampering]),
     Row::fault("omit", &[Any], "omit = { AIM, LASTS }").given(&[Tampering]),
 
-    // Dishonest parties.
+    // Dishonest parties. A server that signs anything may retire itself.
     lie("dishonest-server", &[Server],
         "lie = { node = $node, deviation = '<say-nothing|stale-partial|forge-signatures|forge-offers|replay-approvals|\
-         sign-anything|cover-failed-rounds|refuse-everybody>' }").weight(6),
+         cover-failed-rounds|refuse-everybody>' }").weight(6),
     lie("dishonest-aggregator", &[Aggregator],
         "lie = { node = $node, deviation = '<exclude-client|single-participant|forge-participants|invent-committee|\
          sign-anything|forge-signatures|strip-signatures|withhold-records|forge-offers|replay-bundles|\
@@ -161,11 +161,12 @@ pub(super) const ROWS: &[Row] = &[
     // These show only in a handshake, or in what a node announces at its start.
     lie("dishonest-hello", &[Server], "lie = { node = $node, deviation = 'forge-group-proof' }; RESTART"),
     lie("extremes", &[Server, Aggregator, Client], "lie = { node = $node, deviation = 'sign-extremes' }; RESTART"),
+    // A key stays leaked, so a second time could leave no honest server.
     Row::does("forged-records", &[Server],
         "lie = { node = $other_servers, deviation = 'leak-identity-key' };
          lie = { node = $aggregators, deviation = 'forge-next-records' }; wait = { for = '<3..15>s' };
          lie = { node = $aggregators, deviation = 'honest' }; lie = { node = $other_servers, deviation = 'honest' }")
-        .given(&[Byzantine, Descriptor]).weight(1),
+        .holding(Once).given(&[Byzantine, Descriptor]).weight(1),
     Row::does("two-statements", &[Server],
         "publish-statement = { operator = $operator, servers = $spare_server, except = $some_clients }")
         .until(STATE_SERVERS).holding(Shared("statements")).given(&[Byzantine]),
@@ -182,6 +183,17 @@ pub(crate) fn draw_fault(random: &mut Random) -> String {
     let anybody =
         "<server:any|server:any|server:leader|server:leader|aggregator:any|aggregator:any|client:any>";
     let target = if on == [Client] { "client:any" } else { anybody };
-    let fault = fault.replace("AIM", &format!("target = '{target}', mean_gap = '<100..5000>ms'"));
-    template::draw(&fault.replace("LASTS", "lasts = { min = '100ms', max = '<1|8|30>s' }"), random)
+    fill_fault(fault, target, "'<100..5000>ms'", "{ min = '100ms', max = '<1|8|30>s' }", random)
+}
+
+/// Fills in a fault's `AIM` and `LASTS`, and draws its values.
+pub(super) fn fill_fault(
+    fault: &str,
+    target: &str,
+    mean_gap: &str,
+    lasts: &str,
+    random: &mut Random,
+) -> String {
+    let aimed = fault.replace("AIM", &format!("target = '{target}', mean_gap = {mean_gap}"));
+    template::draw(&aimed.replace("LASTS", &format!("lasts = {lasts}")), random)
 }

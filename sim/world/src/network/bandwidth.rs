@@ -36,7 +36,7 @@ impl Transfer {
 #[derive(Clone, Copy)]
 pub(super) struct Limit {
     pub(super) model: Model,
-    /// Whether the model's bandwidth is that of a throttle on UDP, which has queues of its own.
+    /// Whether the model's bandwidth is that of a throttle on one route, which has queues of its own.
     pub(super) is_throttle: bool,
 }
 
