@@ -316,8 +316,13 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// The time since an event that the monotonic clock has missed.
-    pub(crate) fn missed_since(&self, event: Time, now: Time) -> Duration {
+    pub fn missed_since(&self, event: Time, now: Time) -> Duration {
         self.clock_lag.since(event, now, self.host.wall_clock())
+    }
+
+    /// How much older than it seems the news may be that this node has read at that time.
+    pub(crate) fn hidden_age(&self, read_at: Time, now: Time) -> Duration {
+        self.freezes_at(now).hidden_age(now, now.since(read_at)).max(self.missed_since(read_at, now))
     }
 
     /// Includes a freeze that has just ended, because a request for the status can arrive before the next housekeeping.

@@ -10,6 +10,7 @@
 //! - `standing`: a client's status in one word, for a member's page
 //! - `history`: what an aggregator's history holds
 //! - `table`: the text rendering; `nodes`: the table of all nodes
+//! - [`news`]: which records show that rounds go on
 //! - [`own_rounds`]: how roles other than the server measure progress
 
 mod aggregator;
@@ -19,6 +20,7 @@ mod client;
 mod common;
 mod damage;
 mod history;
+pub mod news;
 mod node_view;
 mod nodes;
 mod notes;

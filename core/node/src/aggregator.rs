@@ -211,6 +211,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
     fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
         let now = host.now();
         let before = self.runner.machine.registry().map(|registry| registry.version());
+        self.runner.news.take_input(now, &input);
         self.runner.step(host, input);
         // The registry's size is a metric of the aggregator as well.
         if let Some(registry) = self.runner.machine.registry()
@@ -228,9 +229,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         if let Some(round) = self.runner.machine.standby_round() {
             self.runner.rounds.saw_open(now, round);
         }
-        if let Some(record) = self.runner.machine.newest() {
-            self.runner.rounds.saw_record(now, record);
-        }
+        self.runner.note_newest_record(now, Aggregator::newest);
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
@@ -484,8 +483,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         let records = aggregator.records();
         let records = records
             .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
-        let mut common = node.common_view(self.runner.progress_since(node.started, now), in_use);
-        common.hidden_round_age = common.hidden_round_age.max(self.runner.rounds.lateness());
+        let mut common = self.runner.common_view(node, in_use, now);
         common.warnings.extend(self.history.iter().flat_map(History::warnings));
         Some(NodeView::Aggregator(AggregatorView {
             common,

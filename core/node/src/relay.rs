@@ -12,7 +12,9 @@ use zipnet_core::relay::{self, Relay};
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::relay::RelayMessage;
 use zipnet_link::connection::download::Chunk;
+use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
@@ -121,6 +123,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
     }
 
     fn step(&mut self, host: &NodeHost<W, C>, input: Input) {
+        self.runner.news.take_input(host.now(), &input);
         self.runner.step(host, input);
         self.serves = self.runner.machine.serves(host.now());
 
@@ -130,9 +133,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
                 self.runner.rounds.saw_period(header.ticks().period());
             }
         }
-        if let Some((record, ..)) = self.runner.machine.records().next_back() {
-            self.runner.rounds.saw_record(host.now(), record);
-        }
+        self.runner.note_newest_record(host.now(), |relay| Some(relay.records().next_back()?.0));
     }
 
     fn next_effect(&mut self, node: &Node<W, C>) -> Option<Effect> {
@@ -246,8 +247,13 @@ impl<W: Observer, C: Checks> Handshake<NodeHost<W, C>> for RelayDriver<W, C> {
         }
     }
 
+    /// The machine sends a delegation only once, and this one was withheld.
     fn served(&self, node: &Node<W, C>, peer: PeerId) {
         self.shortage.greet(node, &peer);
+        if let Some(delegation) = self.runner.machine.delegation_for(&peer) {
+            let message = RelayMessage::Delegation(delegation).encode();
+            node.links.send_to(&peer, Channel::Protocol, message.to_vec().into());
+        }
     }
 
     fn stale_links(&self, node: &Node<W, C>) -> Vec<ConnectionId> {
@@ -285,10 +291,8 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<W, C> {
         let records = relay.records().map(|(record, digest, confirmed)| {
             RecordView::with_params(&node.own.params, record, digest, confirmed)
         });
-        let mut common = node.common_view(self.runner.progress_since(node.started, now), relay.aggregator());
-        common.hidden_round_age = common.hidden_round_age.max(self.runner.rounds.lateness());
         Some(NodeView::Relay(RelayView {
-            common,
+            common: self.runner.common_view(node, relay.aggregator(), now),
             aggregators: node.uplinks.iter().map(|aggregator| aggregator.peer).collect(),
             unaccepted_by: relay.unaccepted_by().collect(),
             served_clients: relay.clients(),

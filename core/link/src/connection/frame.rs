@@ -11,8 +11,7 @@
 //! |---|---|---|---|---|---|---|
 //! | hello | read | | | | | |
 //! | hello-refused, goodbye | read | read | read | read | read | read |
-//! | welcome, credential | | read | | read | read | read |
-//! | ping | | | | read | read | read |
+//! | welcome, credential, ping | | read | | read | read | read |
 //! | pong | | | | | read | read |
 //! | peers-wanted, peers, members, reach, quotes-wanted, quote, checkpoint, vitals | | | | | | read |
 //! | countersignatures, countersignatures-wanted, statements-known, statement | | | | | | read |
@@ -20,7 +19,7 @@
 //! | abridged-wanted, archive-offered, chunk-wanted, history, shortage, offer, unlisted | | | | | | read |
 //!
 //! A welcome is sent only once, so it is also read while this end is still verifying the peer's evidence or choosing
-//! between two connections. In the second case the peer may already use the connection, and ping this node over it. A
+//! between two connections. The peer may then already use the connection, and ping this node over it. A
 //! welcome on an established link is redundant: a message on another channel has overtaken it.
 
 mod coded_hello;
@@ -525,10 +524,9 @@ impl Frame {
         match self {
             Self::Hello(_) => matches!(stage, Stage::Fresh),
             Self::HelloRefused { .. } | Self::Goodbye { .. } => true,
-            Self::Welcome | Self::Credential(_) => {
+            Self::Welcome | Self::Credential(_) | Self::Ping { .. } => {
                 matches!(stage, Stage::Examined | Stage::Waiting | Stage::Used | Stage::Linked)
             }
-            Self::Ping { .. } => matches!(stage, Stage::Waiting | Stage::Used | Stage::Linked),
             Self::Pong { .. } => matches!(stage, Stage::Used | Stage::Linked),
             Self::PeersWanted { .. }
             | Self::Peers { .. }
@@ -896,8 +894,7 @@ mod tests {
             let expected = match frame.name() {
                 "hello" => &STAGES[..1],
                 "hello-refused" | "goodbye" => &STAGES[..],
-                "welcome" => &STAGES[2..],
-                "ping" => &STAGES[3..],
+                "welcome" | "ping" => &STAGES[2..],
                 "pong" => &STAGES[4..],
                 "peers-wanted" | "peers" | "members" | "reach" | "quotes-wanted" | "quote" | "checkpoint"
                 | "vitals" => &STAGES[5..],

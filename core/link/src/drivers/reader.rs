@@ -1,10 +1,7 @@
 //! The driver of a reader, which follows the broadcasts without taking part in rounds.
 
-mod news;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::machine::{Effect, Input, Report};
@@ -15,7 +12,6 @@ use zipnet_core::types::id::{LogId, PeerId, Role, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 
-use self::news::News;
 use crate::config::{Config, ReaderPart};
 use crate::connection::admit::ConnectionId;
 use crate::connection::frame::Frame;
@@ -68,7 +64,6 @@ pub async fn run<H: Host>(
         pins,
         from,
         warnings,
-        news: News::default(),
         unlisted_by: BTreeSet::new(),
         output,
         consumer,
@@ -102,7 +97,6 @@ struct ReaderDriver<H: Host> {
     /// The round at which the owner asked to start.
     from: Option<Round>,
     warnings: Warnings,
-    news: News,
     /// The peers that have said that they do not list this reader.
     unlisted_by: BTreeSet<PeerId>,
     output: Output,
@@ -127,7 +121,7 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             host.follow(Step::Resumed(log, round, digest));
             self.runner.machine.resume_after(log, round, digest);
         }
-        self.news.take_input(host.now(), &input);
+        self.runner.news.take_input(host.now(), &input);
         self.runner.step(host, input);
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }
@@ -136,12 +130,15 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
         let effect = self.runner.next_effect(&endpoint.host)?;
         if let Effect::Report(report) = &effect {
             // A reader takes part in no round, so every record counts as progress.
-            if let Report::RecordSeen { record, .. } = report {
+            if let Report::RecordSeen { record, confirmed, .. } = report {
                 self.runner.rounds.count_record(endpoint.host.now(), record);
-                self.news.take_record(endpoint.host.now(), record);
+                // Without the honest server's signature, the round may never have happened.
+                if *confirmed {
+                    self.runner.news.take_record(endpoint.host.now(), record);
+                }
             } else if let Report::Refused { reason: Refused::PinMissing | Refused::WrongRoster, .. } = report
             {
-                self.news.take_refusal(endpoint.host.now());
+                self.runner.news.take_refusal(endpoint.host.now());
             }
             (self.output)(report);
             self.consumer.iter().for_each(|consumer| consumer.report(report));
@@ -228,15 +225,8 @@ impl<H: Host> Status<H> for ReaderDriver<H> {
     }
 
     fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
-        let progress = self.runner.progress_since(endpoint.started, now);
-        let age = progress.finalized.map(|round| round.age).unwrap_or_default();
-        let mut common = endpoint.common_view(progress, endpoint.links.peers(Role::Aggregator).next());
-        let age_of_news =
-            self.news.last_at().map(|at| now.since(at).saturating_add(endpoint.missed_since(at, now)));
-        let hidden = age_of_news.map_or(Duration::MAX, |older| older.saturating_sub(age));
-        common.hidden_round_age = common.hidden_round_age.max(hidden);
         Some(NodeView::Reader(ReaderView {
-            common,
+            common: self.runner.common_view(endpoint, endpoint.links.peers(Role::Aggregator).next(), now),
             linked: endpoint.linked_listeners(),
             standbys: endpoint.links.peers(Role::Aggregator).skip(1).collect(),
             disconnected_for: self.warnings.disconnected_for(endpoint, now),

@@ -1,14 +1,23 @@
 //! Holds a state machine that only the event loop steps, with its effects and its progress. Every role uses this
 //! except the server, whose machine is also stepped by consensus.
 
+use std::time::Duration;
+
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Effect, Outbox, Report};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_core::wire::message::Record;
 
 use crate::drivers::machine::Machine;
+use crate::endpoint::Endpoint;
 use crate::host::Host;
+use crate::status::news::News;
 use crate::status::own_rounds::OwnRounds;
-use crate::status::{Progress, RecordView, View};
+use crate::status::{CommonView, Progress, RecordView, View};
+
+/// The servers' default. No other role is told the actual one.
+const ROUND_DEADLINE: Duration = Duration::from_secs(15);
 
 /// A machine with its pending effects and the rounds in which it took part.
 #[derive(Debug)]
@@ -19,6 +28,8 @@ pub struct Runner<M> {
     pub outbox: Outbox,
     /// The rounds in which the node took part.
     pub rounds: OwnRounds,
+    /// Dates the other rounds. A client has no use for it.
+    pub news: News,
 }
 
 impl<M: Machine> Runner<M> {
@@ -29,7 +40,7 @@ impl<M: Machine> Runner<M> {
 
     /// Wraps a machine that has these round parameters.
     pub fn with_params(machine: M, params: RoundParams) -> Self {
-        Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params) }
+        Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params), news: News::default() }
     }
 
     /// When the machine needs a tick.
@@ -40,6 +51,16 @@ impl<M: Machine> Runner<M> {
     /// Gives the machine an input.
     pub fn step(&mut self, host: &impl Host, input: impl Into<M::Input>) {
         self.machine.step(host, input, &mut self.outbox);
+    }
+
+    /// Notes the newest record that the machine of an aggregator or a relay holds after a step.
+    pub fn note_newest_record(&mut self, now: Time, newest: impl FnOnce(&M) -> Option<&Record>) {
+        let Some(record) = newest(&self.machine) else { return };
+        self.rounds.saw_record(now, record);
+        // A server that catches up passes on old rounds, headers included.
+        if self.rounds.is_current(record.round) {
+            self.news.take_record(now, record);
+        }
     }
 
     /// Removes the oldest effect, and notes what it says about rounds.
@@ -67,6 +88,29 @@ impl<M: Machine> Runner<M> {
             finalized_count: self.rounds.finalized,
             stall_after: self.rounds.patience(Progress::STALL_AFTER),
         }
+    }
+
+    /// The common part of the status of an aggregator, a relay or a reader, whose last round may be older than its record.
+    pub fn common_view(
+        &self,
+        endpoint: &Endpoint<impl Host>,
+        aggregator: Option<PeerId>,
+        now: Time,
+    ) -> CommonView {
+        let progress = self.progress_since(endpoint.started, now);
+        let age_of_record = progress.finalized.map(|round| round.age).unwrap_or_default();
+        let true_age = |read_at| now.since(read_at).saturating_add(endpoint.hidden_age(read_at, now));
+
+        let since_deadline =
+            self.rounds.last_opened_at().map(|at| true_age(at).saturating_sub(ROUND_DEADLINE));
+        let mut age = since_deadline.unwrap_or_default();
+        if !self.rounds.took_part_in_last() {
+            age = age.max(self.news.last_at().map_or(Duration::MAX, true_age));
+        }
+
+        let mut common = endpoint.common_view(progress, aggregator);
+        common.hidden_round_age = common.hidden_round_age.max(age.saturating_sub(age_of_record));
+        common
     }
 
     /// Like [`Self::progress_since`], for a driver that fills in the flat form.

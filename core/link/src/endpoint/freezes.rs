@@ -8,6 +8,7 @@ use zipnet_core::types::time::Time;
 
 use super::{BACKOFF_MAX, HELLO_TIMEOUT, HOUSEKEEPING};
 use crate::connection::transport::IDLE_TIMEOUT;
+use crate::status::Progress;
 
 /// Housekeeping may be this late on a machine that is only busy.
 const LATENESS_MAX: Duration = Duration::from_secs(2);
@@ -29,10 +30,30 @@ pub(super) struct Freezes {
     pub(super) total: Duration,
     /// Until then, a freeze can explain a missing link or message.
     pub(super) recovered_at: Time,
-    /// The end of the last freeze, its length, and the part of that which the monotonic clock has missed.
+    last: Freeze,
+    /// The longest earlier one that can still matter, which a short one must not displace.
+    longest: Freeze,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Freeze {
     thawed_at: Time,
     length: Duration,
+    /// The part of its length that the monotonic clock has missed.
     uncounted: Duration,
+}
+
+impl Freeze {
+    fn hidden_age(self, now: Time, age: Duration) -> Duration {
+        let since_thaw = now.since(self.thawed_at);
+        if age > since_thaw.saturating_add(HOUSEKEEPING) {
+            self.uncounted
+        } else if age.saturating_add(LATE) >= since_thaw {
+            self.length
+        } else {
+            Duration::ZERO
+        }
+    }
 }
 
 impl Freezes {
@@ -49,23 +70,23 @@ impl Freezes {
             let recovery = elapsed.saturating_mul(2).min(RECOVERY_MAX);
             next.recovered_at = self.recovered_at.max(now.after(recovery));
             next.total = self.total.saturating_add(now.since(due.after(LATENESS_MAX)));
-            next.thawed_at = now;
-            next.length = elapsed;
-            next.uncounted = elapsed.saturating_sub(now.since(ran_at));
+            next.last = Freeze {
+                thawed_at: now,
+                length: elapsed,
+                uncounted: elapsed.saturating_sub(now.since(ran_at)),
+            };
+            // What was read after an old freeze is no longer recent anyway.
+            let has_lapsed = now.since(self.longest.thawed_at) > Progress::STALL_AFTER;
+            if has_lapsed || self.last.length >= self.longest.length {
+                next.longest = self.last;
+            }
         }
         next
     }
 
     /// How much older than `age` some news may be. What a node reads just after a freeze has waited in its buffers.
     pub(super) fn hidden_age(&self, now: Time, age: Duration) -> Duration {
-        let since_thaw = now.since(self.thawed_at);
-        if age > since_thaw.saturating_add(HOUSEKEEPING) {
-            self.uncounted
-        } else if age.saturating_add(LATE) >= since_thaw {
-            self.length
-        } else {
-            Duration::ZERO
-        }
+        self.last.hidden_age(now, age).max(self.longest.hidden_age(now, age))
     }
 }
 
@@ -79,10 +100,15 @@ mod tests {
         let started = Freezes::default().after_housekeeping(at(0), at(100), 100);
         let frozen = started.after_housekeeping(at(101), at(130), 130);
         let virtual_machine = started.after_housekeeping(at(101), at(101), 132);
+        let frozen_again = frozen.after_housekeeping(at(131), at(135), 135);
 
-        for (freezes, read_at, hidden) in
-            [(frozen, 99, 0), (frozen, 131, 30), (frozen, 135, 0), (virtual_machine, 99, 30)]
-        {
+        for (freezes, read_at, hidden) in [
+            (frozen, 99, 0),
+            (frozen, 131, 30),
+            (frozen, 135, 0),
+            (virtual_machine, 99, 30),
+            (frozen_again, 131, 30),
+        ] {
             let age = at(140).since(at(read_at));
             assert_eq!(freezes.hidden_age(at(140), age).as_secs(), hidden, "read at {read_at}");
         }

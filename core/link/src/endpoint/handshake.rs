@@ -100,7 +100,10 @@ impl<H: Host> Endpoint<H> {
     ) {
         let Some(entry) = self.links.get(id) else { return };
         let (exporter, params) = (entry.connection.exporter(), hello.params);
-        match hear(&self.own, hello, &exporter, &peer, |role| driver.bars(&peer, role), self.host.checks()) {
+        // A client chooses whom it listens to. It is dialled only by mistake, or by a stranger.
+        let is_uninvited = self.own.role == Role::Client && entry.connection.dialled().is_none();
+        let bars = |role| if is_uninvited { Some(Refusal::Role) } else { driver.bars(&peer, role) };
+        match hear(&self.own, hello, &exporter, &peer, bars, self.host.checks()) {
             Ok(heard) => self.examine(driver, id, peer, &exporter, heard),
             Err(reason) => {
                 if reason == Refusal::Parameters {

@@ -45,7 +45,7 @@ impl<H: Host> Endpoint<H> {
         link_notes.extend(self.overload.note(now));
         let hidden_round_age = progress.finalized.map(|round| {
             let seen_at = Time(0).after(now.since(Time(0).after(round.age)));
-            self.freezes_at(now).hidden_age(now, round.age).max(self.missed_since(seen_at, now))
+            self.hidden_age(seen_at, now)
         });
         CommonView {
             instance: self.config.instance.name().to_owned(),

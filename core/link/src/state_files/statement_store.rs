@@ -8,6 +8,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 
+use crate::committee::consensus::Fault;
 use crate::config::descriptor::{STATEMENTS_FILE, parse_statement, statement_line};
 use crate::config::{Config, Part};
 use crate::control::Exit;
@@ -45,7 +46,13 @@ impl Statements {
             ),
         };
         let read = with_files::<H::Runtime, _, _>(host.files(), |files| files.read(STATEMENTS_FILE)).await;
-        let text = read.map_err(|why| unreadable(why.to_string()))?.unwrap_or_default();
+        let text = match read {
+            Ok(text) => text.unwrap_or_default(),
+            Err(why) if why.kind() == io::ErrorKind::InvalidData => return Err(unreadable(why.to_string())),
+            Err(why) => {
+                return Err(Exit::broken(Fault::Disk, &format!("read the file {STATEMENTS_FILE}: {why}")));
+            }
+        };
         let mut statements = Self {
             current: descriptor.operators.clone(),
             awaits_space: false,

@@ -20,9 +20,6 @@ use crate::config::Config;
 /// The upper bound of [`OwnRounds::patience`], because a leader can name any period.
 const PATIENCE_MAX: Duration = Duration::from_secs(10 * 60);
 
-/// The servers' default. No other role is told the actual one.
-const ROUND_DEADLINE: Duration = Duration::from_secs(15);
-
 const _: () = assert!(KEPT >= RECORDS_KEPT, "a record that servers still show is recognised");
 
 /// How many rounds a record may lag behind what the aggregator or a client has done since.
@@ -92,7 +89,7 @@ impl OwnRounds {
     }
 
     /// Counts a record as progress if this process contributed to its round, declined it or saw it open.
-    pub fn saw_record(&mut self, now: Time, record: &Record) {
+    pub(crate) fn saw_record(&mut self, now: Time, record: &Record) {
         if self.has(record.round) {
             self.count_record(now, record);
         }
@@ -134,17 +131,24 @@ impl OwnRounds {
         self.last.map(|(seen, _)| seen.round)
     }
 
+    /// Whether no round has come and gone since this one. A record may cross the next round's header.
+    pub(crate) fn is_current(&self, round: Round) -> bool {
+        self.taken.back().is_some_and(|(newest, _)| *newest <= round.next())
+    }
+
+    /// Whether the process contributed to the round of the last record.
+    pub(crate) fn took_part_in_last(&self) -> bool {
+        self.sizes.iter().any(|(round, _)| Some(*round) == self.last_round())
+    }
+
     /// The last record counted.
     pub(crate) fn last(&self, now: Time) -> Option<Finalized> {
         self.last.map(|(seen, at)| Finalized { age: now.since(at), ..seen })
     }
 
-    /// How much later than its round's deadline the last record has come. The round may be older by that much.
-    #[must_use]
-    pub fn lateness(&self) -> Duration {
-        let Some((last, arrived_at)) = self.last else { return Duration::ZERO };
-        let open = self.taken.iter().rfind(|(round, _)| *round == last.round);
-        open.map_or(Duration::ZERO, |(_, at)| arrived_at.since(at.after(ROUND_DEADLINE)))
+    /// When the round of the last record was seen open.
+    pub(crate) fn last_opened_at(&self) -> Option<Time> {
+        self.taken.iter().rfind(|(round, _)| Some(*round) == self.last_round()).map(|(_, at)| *at)
     }
 
     /// How long a round may take: `usual`, or two periods if that is longer.
@@ -306,13 +310,13 @@ mod tests {
     }
 
     #[test]
-    fn a_record_that_comes_after_its_deadline_is_late() {
-        let at = |seconds| Time(0).after(Duration::from_secs(seconds));
-        for (arrival, lateness) in [(20, 0), (45, 20)] {
-            let mut rounds = OwnRounds::default();
-            rounds.saw_open(at(10), Round(7));
-            rounds.saw_record(at(arrival), &record(7, false));
-            assert_eq!(rounds.lateness().as_secs(), lateness);
+    fn a_record_is_current_until_two_later_rounds_have_opened() {
+        let mut rounds = OwnRounds::default();
+        for (opened, is_current) in [(7, true), (8, true), (9, false)] {
+            rounds.saw_open(Time(opened), Round(opened));
+            assert_eq!(rounds.is_current(Round(7)), is_current, "{opened}");
         }
+        rounds.saw_record(Time(20), &record(7, false));
+        assert_eq!(rounds.last_opened_at(), Some(Time(7)));
     }
 }

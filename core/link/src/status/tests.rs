@@ -357,6 +357,8 @@ fn until_a_round_is_late_it_is_what_the_last_one_waited_for() {
     let long_ago = View { open: None, abandoned: round(18, 60_000, partials()), ..next };
     assert_eq!(names(&long_ago), ["no-rounds"], "none was opened since");
     let first = View { open: round(18, 200, Awaits::HeaderSignatures(vec![peer(2)])), ..stalled };
+    assert_eq!(names(&first), ["no-rounds"], "earlier rounds have ended as young");
+    let first = View { unexplained: Duration::from_secs(5), ..first };
     assert_eq!(names(&first), ["awaiting-round"], "nothing is late yet");
 }
 

@@ -234,7 +234,7 @@ impl<W: Observer, C: Checks> History<W, C> {
     pub(super) fn serve(&mut self, node: &Node<W, C>) {
         let Some(request) = self.downloads.next() else { return };
         let done = (&self.mailbox, Mail::History(TaskResult::Served));
-        if let Some(chunk) = self.answer_from_memory(node.host.now(), &request.range) {
+        if let Some(chunk) = self.answer_from_memory(node, &request.range) {
             return downloads::answer(node, &request, async { chunk }, done);
         }
 
@@ -244,11 +244,15 @@ impl<W: Observer, C: Checks> History<W, C> {
         downloads::answer(node, &request, chunk, done);
     }
 
-    fn answer_from_memory(&self, now: Time, range: &Range) -> Option<Chunk> {
+    fn answer_from_memory(&self, node: &Node<impl Observer, impl Checks>, range: &Range) -> Option<Chunk> {
+        let now = node.host.now();
         match range.name.as_str() {
             INDEX if self.filling.keeps_readers_waiting(now) => Some(Chunk::Unavailable),
             LISTING => {
-                Some(self.listing.as_ref().map_or(Chunk::Unavailable, |listing| listing.read(now, range)))
+                let Some(listing) = &self.listing else { return Some(Chunk::Unavailable) };
+                // Files also age while a virtual machine is paused, for a time that it knows only roughly.
+                let was_paused = !node.missed_since(listing.measured_at, now).is_zero();
+                Some(if was_paused { Chunk::Unavailable } else { listing.read(now, range) })
             }
             _ => None,
         }

@@ -12,7 +12,7 @@ pub(super) const LISTING_AGE_MAX: Duration = Duration::from_secs(20);
 pub(super) struct Listing {
     bytes: Bytes,
     /// The ages in it were measured no earlier than this.
-    measured_at: Time,
+    pub(super) measured_at: Time,
 }
 
 impl Listing {

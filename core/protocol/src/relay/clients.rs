@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 use super::{Relay, accepted};
 use crate::checks::Checks;
 use crate::machine::Outbox;
+use crate::signatures::delegation::Delegation;
 use crate::signatures::signed::Attributed;
 use crate::types::id::{PeerId, Role};
 use crate::types::refused::Refused;
@@ -76,6 +77,12 @@ impl<C: Checks> Relay<C> {
             out.relay([&peer], &RelayMessage::Delegation(delegation));
         }
         self.introduce(peer, out);
+    }
+
+    /// The delegation that this client was sent, if any.
+    #[must_use]
+    pub fn delegation_for(&self, peer: &PeerId) -> Option<Delegation> {
+        if self.clients.get(peer)?.is_subscribed { self.delegation } else { None }
     }
 
     pub(super) fn bundle(&mut self, peer: PeerId, bundle: Bundle, out: &mut Outbox) -> Result<(), Refused> {

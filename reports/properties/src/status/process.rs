@@ -41,8 +41,10 @@ pub(super) struct Process {
     pub(super) relinked_at: Time,
     /// The same for each of these peers.
     link_changes: BTreeMap<PeerId, Time>,
-    /// When its leader last changed, it last refused a message, or it got its first record as a reader.
+    /// When its leader last changed, it last refused a message, or it got its first confirmed record as a reader.
     pub(super) doubted_at: Time,
+    /// When it last got a confirmed record as a reader.
+    pub(super) confirmed_at: Option<Time>,
     /// The peers whose evidence it has rejected, or that have rejected its own.
     pub(super) unattested: BTreeSet<PeerId>,
     pub(super) progress: Progress,
@@ -135,6 +137,7 @@ impl Process {
             relinked_at: Time::default(),
             link_changes: BTreeMap::new(),
             doubted_at: Time::default(),
+            confirmed_at: None,
             unattested: BTreeSet::new(),
             progress: Progress::new(config),
             approved: None,
@@ -166,10 +169,11 @@ impl Process {
         }
         let Some(fact) = seen.fact() else { return };
         self.reported_at = now;
-        if matches!((fact, &self.part), (Fact::RecordSeen { .. }, Part::Reader(_)))
-            && self.progress.count == 0
-        {
-            self.doubted_at = now;
+        if let (Fact::RecordSeen { confirmed: true, .. }, Part::Reader(_)) = (fact, &self.part) {
+            if self.confirmed_at.is_none() {
+                self.doubted_at = now;
+            }
+            self.confirmed_at = Some(now);
         }
 
         match fact {

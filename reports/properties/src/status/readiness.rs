@@ -97,7 +97,10 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, node, view, status, own, all, .. } = *reading;
     let causes = matters(&status.causes);
 
-    let has_round = own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
+    let is_confirmed = !matches!(own.part, Part::Reader(_))
+        || own.confirmed_at.is_some_and(|at| now.since(at) + SLACK < PATIENCE_MIN);
+    let has_round =
+        is_confirmed && own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
     // News that was read just after a freeze may be as old as the freeze.
     let is_doubtful =
         view.finalized.is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));

@@ -38,7 +38,7 @@ pub(super) struct Truth {
     homes: BTreeMap<PeerId, LiteSet<usize>>,
     /// The participant floor of each running server, if it knows a leader.
     floors: LiteMap<usize, Option<u32>>,
-    /// When a node last started or ended, or had a fault or another list.
+    /// When a node last started or ended, had a fault or another list, or was barred.
     changed_at: Time,
     /// The records that the adversary has made up.
     forged: BTreeSet<Digest>,
@@ -88,7 +88,9 @@ impl Truth {
                 self.changed_at = now;
             }
             _ if seen.is_fault_change() => self.changed_at = now,
-            Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.changed_at = now,
+            Seen::Approves(_) | Seen::Step(Step::Allows(_)) | Seen::Fact(Fact::ClientBarred { .. }) => {
+                self.changed_at = now
+            }
             Seen::Status(view) if subject.role == Role::Server => {
                 let is_working =
                     view.leader.is_some() && view.aggregator.is_some_and(|it| view.linked.contains(&it));

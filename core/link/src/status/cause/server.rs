@@ -132,7 +132,9 @@ fn add_stalled_round(view: &ServerView, causes: &mut Vec<Cause>) {
     } else if causes.is_empty() {
         match view.abandoned.as_ref().filter(|abandoned| abandoned.age <= view.common.progress.stall_after) {
             Some(abandoned) => causes.extend(awaited(view, abandoned)),
-            None if view.round.open.is_some() || view.unexplained_for < LATE => {}
+            None if view.unexplained_for < LATE => {}
+            // Rounds can also keep ending before any of them is late.
+            None if view.round.open.is_some() && view.unexplained_for < LATE * 2 => {}
             None => causes.push(Cause::NoRounds),
         }
     }

@@ -1,10 +1,9 @@
-//! Tells the records that show that rounds go on from those that a reader is only catching up on.
+//! Tells the records that show that rounds go on from those that a node is only catching up on.
 //!
 //! A record has no time. A peer answers a new link with its last records, however old, and passes later ones on at once.
-//! It also repeats those that the reader has refused.
+//! It also repeats those that a reader has refused.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use zipnet_core::machine::Input;
 use zipnet_core::server::LATE;
@@ -12,24 +11,23 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 
-/// The records that a reader has waited for come within this time of each other.
-const FIRST_RECORDS: Duration = Duration::from_millis(500);
-
+/// When a record last showed that rounds go on.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub struct News {
     /// By linked peer: when it last had a reason to send old records.
     asked_at: BTreeMap<PeerId, Time>,
     /// Whether the last message came later than the answers to that.
     is_unasked: bool,
     newest: Option<(LogId, Round)>,
-    /// When the reader delivered its first records, for whose signatures it may have waited.
+    /// When the node took its first records, which may be old ones that it has waited for or requested.
     first_at: Option<Time>,
     /// When a record last came as news.
     last_at: Option<Time>,
 }
 
 impl News {
-    pub(super) fn take_input(&mut self, now: Time, input: &Input) {
+    /// Notes an input, before the machine gets it.
+    pub fn take_input(&mut self, now: Time, input: &Input) {
         match input {
             Input::Linked { peer, .. } => _ = self.asked_at.insert(*peer, now),
             Input::Unlinked { peer } => _ = self.asked_at.remove(peer),
@@ -40,22 +38,23 @@ impl News {
         }
     }
 
-    pub(super) fn take_refusal(&mut self, now: Time) {
+    pub(crate) fn take_refusal(&mut self, now: Time) {
         self.asked_at.values_mut().for_each(|at| *at = now);
     }
 
-    pub(super) fn take_record(&mut self, now: Time, record: &Record) {
+    /// Notes a record that the last input has brought. Harmless if repeated.
+    pub(crate) fn take_record(&mut self, now: Time, record: &Record) {
         if self.newest.is_some_and(|(log, round)| log == record.log && round >= record.round) {
             return;
         }
         self.newest = Some((record.log, record.round));
         let first_at = *self.first_at.get_or_insert(now);
-        if self.is_unasked && now.since(first_at) >= FIRST_RECORDS {
+        if self.is_unasked && now.since(first_at) >= LATE {
             self.last_at = Some(now);
         }
     }
 
-    pub(super) const fn last_at(&self) -> Option<Time> {
+    pub(crate) const fn last_at(&self) -> Option<Time> {
         self.last_at
     }
 }
