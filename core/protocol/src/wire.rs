@@ -50,6 +50,7 @@ pub const MESSAGE_BYTES_MAX: usize = 80 << 20;
 pub const SERVERS_MAX: usize = 256;
 
 /// The kind of [`Message::BundleRefused`].
+const BUNDLE: u8 = 1;
 const BUNDLE_REFUSED: u8 = 2;
 /// The kind of [`Message::Envelope`].
 const ENVELOPE: u8 = 5;
@@ -156,10 +157,10 @@ pub fn is_about_record(bytes: &[u8]) -> bool {
     matches!(bytes.get(1), Some(&(RECORD | RECORD_SIGNED)))
 }
 
-/// Whether these bytes claim to be a [`Message::BundleRefused`].
+/// Whether these bytes claim to be a [`Message::Bundle`] or a [`Message::BundleRefused`], which tell nothing of rounds.
 #[must_use]
-pub fn is_bundle_refusal(bytes: &[u8]) -> bool {
-    bytes.get(1) == Some(&BUNDLE_REFUSED)
+pub fn is_registration(bytes: &[u8]) -> bool {
+    matches!(bytes.get(1), Some(&(BUNDLE | BUNDLE_REFUSED)))
 }
 
 /// The kind byte of a message.
@@ -167,7 +168,7 @@ pub fn is_bundle_refusal(bytes: &[u8]) -> bool {
 pub const fn kind(message: &Message) -> u8 {
     match message {
         Message::Propose(_) => 0,
-        Message::Bundle(_) => 1,
+        Message::Bundle(_) => BUNDLE,
         Message::BundleRefused { .. } => BUNDLE_REFUSED,
         Message::Live(_) => 3,
         Message::LiveFor { .. } => 4,

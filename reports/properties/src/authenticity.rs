@@ -247,7 +247,8 @@ impl Property for Authenticity {
             _ => {}
         }
         self.once_byzantine.extend(subject.liar.then_some(subject.node));
-        self.cases += u64::from(matches!(seen, Seen::Traffic(_)));
+        let is_genuine_hello = matches!(seen, Seen::Traffic(Traffic::Greeted { is_forged: false, .. }));
+        self.cases += u64::from(matches!(seen, Seen::Traffic(_)) && !is_genuine_hello);
         if let Err(what) = self.conforms(subject.node, seen)
             && !subject.liar
         {

@@ -44,7 +44,7 @@ impl Observed {
 /// Whether it has anything of a round, of who takes part, or of the history.
 fn tells_of_rounds(channel: Channel, message: &Bytes) -> bool {
     match channel {
-        Channel::Protocol => !wire::is_bundle_refusal(message),
+        Channel::Protocol => !wire::is_registration(message),
         Channel::Bulk => !matches!(Chunk::decode(message), Some((_, Chunk::NotFound | Chunk::Unavailable))),
         Channel::Control => matches!(
             Frame::decode(message),
@@ -91,7 +91,9 @@ impl Tap for Observed {
     }
 
     fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {
-        if self.is_shown(channel)
+        // A genuine hello from before the first forgery may lead to a link after it.
+        if channel == Channel::Control
+            && self.role == Role::Server
             && let Ok(Frame::Hello(hello)) = Frame::decode(message)
         {
             self.show(Traffic::Greeted { peer, is_forged: hello.incarnation == MARK });

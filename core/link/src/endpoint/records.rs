@@ -77,7 +77,8 @@ impl<H: Host> Endpoint<H> {
     /// Sends a message of the machine. Delivery is best effort: the machine retries.
     pub(super) fn send_message(&mut self, to: &PeerId, message: Arc<[u8]>, last: &mut LastForms) {
         let Some(entry) = self.links.link_mut(to) else { return };
-        if !entry.access.is_served() && !wire::is_bundle_refusal(&message) {
+        // A new server must approve the aggregator before any header can show that it belongs to the committee.
+        if !entry.access.is_served() && !wire::is_registration(&message) {
             return;
         }
         let (params, forms) = (&self.own.params, &mut entry.forms);
