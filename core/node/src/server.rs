@@ -375,6 +375,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
     }
 
     fn consensus(&mut self, now: Time, from: RaftId, message: Bytes) -> Result<(), &'static str> {
+        if !self.admits_consensus(from, &message) {
+            return Ok(());
+        }
         let replications = self.raft.replications();
         let received = self.raft.receive(from, message);
         if self.leader == Some(from.peer) && self.raft.replications() > replications {

@@ -235,7 +235,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             "the state machine and the driver disagree on the leader"
         );
         let is_in_contact = if state.role == consensus::Role::Leader {
-            self.quorum_contact.silence(state, now) <= CONTACT_TIMEOUT
+            self.hears_majority(state, now)
         } else {
             self.servers.values().any(|it| Some(it.id) == state.leader)
         };
@@ -273,6 +273,10 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         assert!(warned || !has_waited || !is_recent, "the warning about servers outside the log is missing");
     }
 
+    fn hears_majority(&self, state: &State, now: Time) -> bool {
+        self.quorum_contact.silence(state, now) <= CONTACT_TIMEOUT
+    }
+
     /// Updates the leader that the machine knows, and warns if there is none while unknown servers claim membership.
     fn review_leader(&mut self, node: &mut Node<W, C>, state: &State, now: Time) {
         self.quorum_contact.follow(state, now);
@@ -282,7 +286,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let leads = state.role == consensus::Role::Leader;
         let leader = state.leader.filter(|leader| {
             if leads {
-                self.quorum_contact.silence(state, now) <= CONTACT_TIMEOUT
+                self.hears_majority(state, now)
             } else {
                 // A leader that has returned with another store is a different Raft node.
                 node.links.hello(&leader.peer).is_some_and(|hello| hello.store == Some(leader.store))

@@ -12,6 +12,8 @@ use zipnet_link::host::Host;
 use super::{Restart, ServerDriver, ServerEvent};
 use crate::admit::YIELDS_MAX;
 use crate::consensus::State;
+use crate::consensus::codec::{Frame, decode_frame};
+use crate::consensus::validation::SenderRole;
 use crate::event::{Event, Observer};
 use crate::host::Node;
 use crate::server::founding::{PATIENCE, Sight, Step, explain, step};
@@ -31,11 +33,13 @@ pub(super) struct Founding {
     next: Option<Step>,
     /// The kind of step for which the last warning was logged.
     warned: Option<Discriminant<Step>>,
+    /// The leader of another log, which wants this founder to follow.
+    rival: Option<PeerId>,
 }
 
 impl Founding {
     pub(super) const fn new(voters: BTreeSet<RaftId>, retired: Option<BTreeSet<PeerId>>, now: Time) -> Self {
-        Self { voters, retired, since: now, next: None, warned: None }
+        Self { voters, retired, since: now, next: None, warned: None, rival: None }
     }
 
     /// Called when the server has a log or is stopping.
@@ -82,6 +86,11 @@ impl Founding {
 impl<W: Observer, C: Checks> ServerDriver<W, C> {
     /// Founds a log with the other voters of the log that was set aside, as soon as that is possible.
     pub(super) fn review_founding(&mut self, node: &mut Node<W, C>, now: Time) {
+        if let Some(leader) = self.founding.rival.take()
+            && !node.stopping
+        {
+            self.join_again(node, leader);
+        }
         if node.stopping || !self.raft.voters().1.is_empty() {
             self.founding.reset(now);
             return;
@@ -116,10 +125,44 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         let is_joining = self.log().is_none() && !is_founder && !voters.contains(&self.me);
         let followed = self.raft.state().leader;
         let is_followed_linked = self.servers.values().any(|server| Some(server.id) == followed);
-        if !is_joining || is_followed_linked || self.yields >= YIELDS_MAX {
-            return;
+        if is_joining && !is_followed_linked {
+            self.join_again(node, leader);
+        }
+    }
+
+    /// Whether Raft may see this message. It takes all first entries for equal, so a founder that has only its own would
+    /// keep that in any other log, and diverge. Such a founder must yield to that log's leader.
+    pub(super) fn admits_consensus(&mut self, from: RaftId, message: &[u8]) -> bool {
+        if self.told_voters.contains_key(&from) {
+            return true;
+        }
+        let (index, founders) = self.raft.voters();
+        let is_founding = index == Some(0) && founders.len() > 1 && founders.contains(&self.me);
+        if !is_founding || founders.contains(&from) {
+            return true;
         }
 
+        // A founder's store id is a voter in no other log.
+        let Some((_, voters)) = self.servers.get(&from.peer).and_then(|server| server.voters.as_ref()) else {
+            return false;
+        };
+        if voters.contains(&self.me) {
+            return true;
+        }
+        if let Ok(Frame::Request(_, request)) = decode_frame(message)
+            && SenderRole::of(&request) == SenderRole::Leader
+            && self.named.contains(&from)
+        {
+            self.founding.rival = Some(from.peer);
+        }
+        false
+    }
+
+    /// Discards what this server has stored, and follows that leader with a new store.
+    fn join_again(&mut self, node: &mut Node<W, C>, leader: PeerId) {
+        if self.yields >= YIELDS_MAX {
+            return;
+        }
         let other = node.links.hello(&leader).and_then(|hello| hello.log).unwrap_or_default();
         node.host.observe(Event::LogYielded { own: LogId::default(), other, store: self.me.store });
         self.restart(node, Restart::JoinAgain);

@@ -124,9 +124,10 @@ impl<T: Transport> Rpc<T> {
         };
 
         let (executing, executed) = oneshot::channel();
-        let replaced = latest.insert(from, (last, executed));
-        let predecessor = replaced.filter(|_| continues).map(|(_, executed)| executed);
-        (predecessor, Some(executing))
+        match latest.insert(from, (last, executed)) {
+            Some((_, predecessor)) if continues => (Some(predecessor), Some(executing)),
+            Some(_) | None => (None, Some(executing)),
+        }
     }
 
     /// Send errors are ignored, because the peer retries.
