@@ -288,6 +288,7 @@ pub struct Client<C> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Untrusted {
     header: Digest,
+    log: LogId,
     /// Why it was declined.
     pub reason: Refused,
     /// The roster that the header names, which may be forged.
@@ -613,7 +614,7 @@ impl<C: Checks> Client<C> {
     pub fn missed_in(&self, roster: &[PeerId]) -> Vec<PeerId> {
         let missed = |server: &&PeerId| !roster.contains(server);
         if self.config.pins.is_empty() {
-            self.baseline.servers(self.log.unwrap_or_default()).filter(missed).copied().collect()
+            self.baseline.servers(self.offered_log()).filter(missed).copied().collect()
         } else {
             self.config.pins.iter().filter(missed).copied().collect()
         }
@@ -670,7 +671,12 @@ impl<C: Checks> Client<C> {
     /// The minimum roster size that this client currently accepts.
     #[must_use]
     pub fn roster_floor(&self) -> usize {
-        self.floor_in(self.log.unwrap_or_default())
+        self.floor_in(self.offered_log())
+    }
+
+    /// The log of the header that it declines, or else its own. A retirement notice counts in only one log.
+    fn offered_log(&self) -> LogId {
+        self.untrusted.as_ref().map(|untrusted| untrusted.log).or(self.log).unwrap_or_default()
     }
 
     fn linked(&mut self, peer: PeerId, role: Role, out: &mut Outbox) {

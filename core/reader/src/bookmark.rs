@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::types::id::{LogId, Round};
+use zipnet_core::types::id::{Digest, LogId, Round};
 
 use crate::{Gap, Position, Positions};
 
@@ -12,8 +12,26 @@ const PROVISIONAL_MAX: usize = 4_096;
 #[derive(Clone, Debug, Default)]
 pub struct Bookmark {
     reached: Positions,
-    /// The rounds that have arrived only as provisional, each with the position before it.
-    provisional: BTreeMap<(LogId, Round), Option<Position>>,
+    /// The rounds that have arrived only as provisional.
+    provisional: BTreeMap<(LogId, Round), Provisional>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Provisional {
+    /// The position at its arrival, which may be in another log.
+    before: Option<Position>,
+    is_first_of_log: bool,
+}
+
+impl Provisional {
+    /// The position in its own log from which it is read again.
+    fn rewound(self, log: LogId) -> Option<Position> {
+        match self.before {
+            Some(before) if before.log == log => Some(before),
+            _ if self.is_first_of_log => Some(Position::new(log, Round(0), Digest::default())),
+            _ => None,
+        }
+    }
 }
 
 impl Bookmark {
@@ -38,11 +56,9 @@ impl Bookmark {
         let Some((log, last, _)) = self.reached.current().map(|at| at.parts()) else {
             return Positions::default();
         };
-        let is_of_log = |at: &Position| at.parts().0 == log;
-        let mut before =
-            self.provisional.range((log, Round(0))..(log, last)).filter_map(|(_, before)| *before);
-        let earlier = before.find(is_of_log);
-        let position = |at: Position| earlier.filter(|_| is_of_log(&at)).unwrap_or(at);
+        let earlier =
+            self.provisional.range((log, Round(0))..(log, last)).find_map(|(_, it)| it.rewound(log));
+        let position = |at: Position| earlier.filter(|earlier| earlier.log == at.log).unwrap_or(at);
         self.reached.iter().map(position).collect()
     }
 
@@ -52,10 +68,13 @@ impl Bookmark {
         self.provisional.keys().next().map(|(_, round)| (self.provisional.len(), *round))
     }
 
-    /// Takes a provisional record.
-    pub fn wait_for(&mut self, log: LogId, round: Round) {
+    /// Takes a provisional record, which names `previous` as its predecessor.
+    pub fn wait_for(&mut self, log: LogId, round: Round, previous: Digest) {
         if self.provisional.len() < PROVISIONAL_MAX {
-            self.provisional.entry((log, round)).or_insert(self.reached.current());
+            let is_first_of_log = previous == Digest::default();
+            self.provisional
+                .entry((log, round))
+                .or_insert(Provisional { before: self.reached.current(), is_first_of_log });
         }
     }
 
@@ -79,7 +98,7 @@ impl Bookmark {
     /// The same for those that a later process will not read again.
     pub(crate) fn passed(&self) -> Vec<Gap> {
         let Some(resumed) = self.resume_at().current() else { return Vec::new() };
-        let passed = self.provisional.iter().filter(|((log, round), before)| {
+        let passed = self.provisional.iter().filter(|((log, round), Provisional { before, .. })| {
             if *log == resumed.log {
                 *round <= resumed.round
             } else {
@@ -114,13 +133,12 @@ fn ranges(sorted: impl IntoIterator<Item = (LogId, Round)>) -> Vec<Gap> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::types::id::Digest;
-
     use super::*;
 
     const OLD: LogId = LogId([1; 32]);
     const CURRENT: LogId = LogId([2; 32]);
     const NEXT: LogId = LogId([3; 32]);
+    const PREVIOUS: Digest = Digest([4; 32]);
 
     fn position(log: LogId, round: u64) -> Position {
         Position::new(log, Round(round), Digest::default())
@@ -129,7 +147,7 @@ mod tests {
     #[test]
     fn too_many_provisional_rounds_are_given_up_together() {
         let mut bookmark = Bookmark::default();
-        (2..5_000).for_each(|round| bookmark.wait_for(CURRENT, Round(round)));
+        (2..5_000).for_each(|round| bookmark.wait_for(CURRENT, Round(round), PREVIOUS));
 
         assert_eq!(bookmark.confirm(position(CURRENT, 1)), Some((PROVISIONAL_MAX, Round(2))));
         assert_eq!(bookmark.provisional(), None);
@@ -138,7 +156,7 @@ mod tests {
     #[test]
     fn a_provisional_round_is_given_up_once_its_signatures_can_no_longer_arrive() {
         let mut bookmark = Bookmark::default();
-        bookmark.wait_for(CURRENT, Round(2));
+        bookmark.wait_for(CURRENT, Round(2), PREVIOUS);
         let last_chance = 2 + Bookmark::SIGNATURES_WAITED;
 
         assert_eq!(bookmark.confirm(position(CURRENT, last_chance)), None);
@@ -150,12 +168,23 @@ mod tests {
         let mut bookmark = Bookmark::default();
         bookmark.confirm(position(OLD, 1));
         for (log, round) in [(OLD, 2), (OLD, 3), (CURRENT, 1)] {
-            bookmark.wait_for(log, Round(round));
+            bookmark.wait_for(log, Round(round), PREVIOUS);
         }
         bookmark.confirm(position(CURRENT, 2));
-        bookmark.wait_for(NEXT, Round(1));
+        bookmark.wait_for(NEXT, Round(1), PREVIOUS);
 
         let gap = |log, from, oldest| Gap { log, from: Round(from), oldest: Round(oldest) };
         assert_eq!(bookmark.passed(), [gap(OLD, 2, 4), gap(CURRENT, 1, 2)]);
+    }
+
+    #[test]
+    fn a_restart_reads_a_provisional_first_record_of_a_log_again() {
+        let mut bookmark = Bookmark::default();
+        bookmark.confirm(position(OLD, 9));
+        bookmark.wait_for(CURRENT, Round(2), Digest::default());
+        bookmark.confirm(position(CURRENT, 3));
+
+        assert_eq!(Vec::from_iter(bookmark.resume_at().iter()), [position(OLD, 9), position(CURRENT, 0)]);
+        assert_eq!(bookmark.passed(), []);
     }
 }

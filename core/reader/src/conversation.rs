@@ -147,7 +147,9 @@ impl Conversation {
     pub fn take(&mut self, now: Moment, item: &Item) {
         match item {
             Item::Record(delivered) if delivered.confirmed => self.receive(now, delivered),
-            Item::Record(Delivered { record, .. }) => self.bookmark.wait_for(record.log, record.round),
+            Item::Record(Delivered { record, .. }) => {
+                self.bookmark.wait_for(record.log, record.round, record.previous)
+            }
             // The `Item::Gap` that follows finds its mark there, and adds none.
             Item::Notice(Notice::GapOpened(gap)) => self.mark_open(now, *gap),
             Item::Notice(Notice::Recovered(delivered)) => self.recover(now, delivered),

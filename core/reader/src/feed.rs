@@ -130,6 +130,14 @@ impl Feed {
         lock(&self.state).is_closed
     }
 
+    /// Whether a confirmed live record of this log waits to be read.
+    pub(crate) fn has_waiting(&self, log: LogId) -> bool {
+        lock(&self.state).events.iter().any(|event| {
+            let Event::Report(report) = event else { return false };
+            matches!(&**report, Report::RecordSeen { record, confirmed: true, .. } if record.log == log)
+        })
+    }
+
     /// The next event, or `None` once the node has ended.
     pub(crate) async fn next(&self) -> Option<Event> {
         poll_fn(|context| {

@@ -109,7 +109,9 @@ struct Reader {
     holdings: Holdings,
     requests: Requests,
     listing: Listing,
-    /// The statements that were in force whenever it got a descriptor with a further operator.
+    /// The statements that were in force at a member's last confirmed record.
+    confirmed_under: Vec<Statement>,
+    /// Those, and the ones in force, whenever it got a descriptor with a further operator.
     former: Vec<Vec<Statement>>,
     /// Whether it shares a client's links. Its node then logs the client's records, and not its own.
     is_member: bool,
@@ -168,7 +170,11 @@ impl ReadingChecker {
         let former = Vec::from_iter(self.in_force(reader).cloned());
         if !former.is_empty() && operators.statements().any(|it| !reader.sequences.contains_key(&it.operator))
         {
-            self.readers.entry(node).or_default().former.push(former);
+            let reader = self.readers.entry(node).or_default();
+            reader.former.push(former);
+            if !reader.confirmed_under.is_empty() {
+                reader.former.push(reader.confirmed_under.clone());
+            }
         }
     }
 
@@ -303,13 +309,17 @@ impl ReadingChecker {
                 need(reader.saved.iter().all(is_kept), "position", || {
                     "resumes before its saved position".to_owned()
                 })?;
-                let is_known = positions.iter().all(|(.., digest)| reader.delivered.contains(digest));
+                let is_known = positions.iter().all(|&(_, round, digest)| {
+                    let is_before_log = (round, digest) == (Round(0), Digest::default());
+                    is_before_log || reader.delivered.contains(&digest)
+                });
                 need(is_known, "position", || "resumes after a record that it never delivered".to_owned())
             }
             Read::Record { record, confirmed, signers } => {
                 self.cases += 1;
                 if confirmed && reader.is_member {
                     reader.listing.receive(now, record);
+                    reader.confirmed_under = Vec::from_iter(self.in_force(reader).cloned());
                 }
                 if confirmed {
                     self.judge_confirmed(reader, record, signers)?
@@ -337,10 +347,10 @@ impl ReadingChecker {
             }
             Read::Enters(new) => {
                 let Some(old) = reader.log.replace(new) else { return Ok(()) };
-                let (reached, end) = (
-                    reader.logs.entry(old).or_default().reached(),
-                    self.end(reader, old).unwrap_or_default(),
-                );
+                let end = self.end(reader, old).unwrap_or_default();
+                let log = reader.logs.entry(old).or_default();
+                // If a position's round was edited, its digest still tells what was delivered.
+                let reached = log.reached().max(self.genuine.get(&log.last.1).map_or(0, |round| round.0));
                 need(end.0 <= reached, "ended-log", || {
                     format!("leaves a log at r{reached} without a gap, but it ended at {end}")
                 })?;

@@ -49,13 +49,13 @@ impl<C: Checks> Client<C> {
             return Ok(());
         }
         self.held.take_if(|_| !self.checks.enforce(Check::HeldVerified));
-        let round = live.header.round;
+        let Header { log, round, .. } = live.header;
         let roster = live.header.roster().collect();
         if let Err(reason) = self.join(from, live, digest, place, out) {
             if reason == Refused::WrongRound {
                 return Err(("live", reason));
             }
-            let untrusted = Some(Untrusted { header: digest, reason, roster });
+            let untrusted = Some(Untrusted { header: digest, log, reason, roster });
             if self.untrusted != untrusted {
                 self.untrusted = untrusted;
                 out.report(Report::HeaderUntrusted { round, reason });

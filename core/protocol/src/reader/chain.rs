@@ -250,6 +250,13 @@ impl Chain {
             if let Some(from) = wanted.filter(|_| !follows) {
                 out.report(Report::RecordsMissing { log, from, oldest: round });
             }
+            if let Some((position, _)) = self.tip
+                && self.is_resumed
+                && !follows
+            {
+                // Nothing has vouched for the saved position, so the true record of its round is no contradiction.
+                self.seen.remove(&position);
+            }
             self.is_resumed = false;
             self.tip = Some((round, digest));
             self.waiting = None;

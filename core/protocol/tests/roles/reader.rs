@@ -502,3 +502,12 @@ fn only_the_log_of_the_latest_position_can_be_behind_the_start() {
     play.machine.resume_after(LogId([9; 32]), Round(5), Digest([8; 32]));
     assert_eq!(play.machine.behind_start(), None);
 }
+
+#[test]
+fn a_wrong_position_is_no_evidence_against_the_servers() {
+    let (mut play, records) = with_chain(2);
+    play.machine.resume_after(LOG, Round(1), Digest([7; 32]));
+    assert_eq!(seen(&hear_signed(&mut play, &records[1])), [(2, true)]);
+
+    assert_eq!(refusals(&hear_signed(&mut play, &records[0])), []);
+}

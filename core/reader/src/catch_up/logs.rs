@@ -155,6 +155,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             logs.extend(Vec::from_iter(later.iter().filter(|log| !logs.contains(log))));
         }
         logs.retain(|log| !self.cursors.contains_key(log));
+        // An archive that has missed the live log may already list its successor, which would never end.
+        if indexes.iter().all(|(_, index)| index.files(live).is_none()) {
+            let has_ended = |log| self.feed.trust(|trust| trust.claimed_end_of(log)).is_some();
+            logs.retain(|log| has_ended(*log) || !self.feed.has_waiting(*log));
+        }
         for ended in self.feed.trust(Trust::ended_logs) {
             let is_earlier = indexes.iter().any(|(_, index)| {
                 index.logs.iter().map(|(log, _)| *log).take_while(|log| *log != old).any(|log| log == ended)

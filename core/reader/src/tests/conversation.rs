@@ -87,8 +87,11 @@ fn a_jump_ahead_deletes_only_after_a_warning() {
 #[test]
 fn an_unconfirmed_round_that_a_restart_passes_is_marked() {
     let mut conversation = Conversation::new(str::to_owned);
-    for (round, confirmed) in [(1, false), (2, true), (3, false), (4, true)] {
-        conversation.take(at(0), &record(round, confirmed));
+    let Item::Record(mut first) = record(1, false) else { panic!("it is a record") };
+    // No position precedes a newcomer's first record, unless that begins its log.
+    Arc::make_mut(&mut first.record).previous = Digest([7; 32]);
+    for item in [Item::Record(first), record(2, true), record(3, false), record(4, true)] {
+        conversation.take(at(0), &item);
     }
     let conversation = restored(&saved(&mut conversation));
     let marked = conversation.list().entries().filter_map(|it| it.missing);

@@ -23,6 +23,8 @@ pub(super) struct Owed {
     offered: BTreeMap<Place, usize>,
     /// The same for all that the nodes kept for it, whether or not it wanted them.
     available: BTreeMap<Place, usize>,
+    /// Those of `reported` that it has since reported as missing, because no chain led from them to a confirmed record.
+    given_up: BTreeSet<Place>,
     /// Its node has passed on a record of another log, after which the reader may leave the current one.
     is_leaving: bool,
     /// The application was too slow, so the reader may have dropped what the nodes gave it.
@@ -82,7 +84,7 @@ impl Owed {
     }
 
     fn offer(&mut self, place: Place) {
-        if !self.is_leaving && !self.has_overflowed {
+        if !self.is_leaving && !self.has_overflowed && !self.given_up.contains(&place) {
             // One more record may be passed on in the same instant, ahead of a confirmation.
             self.offered.entry(place).or_insert(self.reported.len() + 1);
         }
@@ -139,6 +141,7 @@ impl Owed {
 
     pub(super) fn gap(&mut self, log: LogId, from: Round, oldest: Round) -> Verdict {
         let is_missing = |place: &&Place| ((log, from)..(log, oldest)).contains(*place);
+        self.given_up.extend(self.reported.keys().filter(is_missing));
         let served = core::mem::take(&mut self.served);
         let by_archive = served.iter().find(is_missing).map(|place| (place, "an archive serves"));
         let by_nodes = || self.offered.keys().find(is_missing).map(|place| (place, "the nodes offered"));

@@ -210,6 +210,12 @@ impl Log {
                 continue;
             }
             due.extend(next.filter(|_| !follows).map(|next| Event::Gap(next, round)));
+            if let Some((position, _)) = self.last
+                && self.is_unmatched
+                && !follows
+            {
+                self.forget(position);
+            }
             (self.last, self.is_unmatched, self.waits_since) = (Some((round, digest)), false, None);
             self.open.entry(round).and_modify(|open| open.chained_at = Some(now));
         }
