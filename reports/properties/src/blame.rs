@@ -62,8 +62,10 @@ pub(crate) struct BlameChecker {
     pending_until: LiteMap<PeerId, Time>,
     /// When each aggregator last refused a roster while a server had a fault. It folds no round of such a roster.
     roster_refused_at: LiteMap<PeerId, Time>,
-    /// The servers that have started since the last round opened, so that no header has them. `None` before any round.
+    /// The servers that no live header has had since their start. `None` before any such header.
     newcomers: Option<BTreeSet<PeerId>>,
+    /// That of the last round that has opened.
+    roster: Vec<PeerId>,
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -164,7 +166,10 @@ impl Checker for BlameChecker {
                     newcomers.insert(subject.peer);
                 }
             }
-            Seen::Fact(Fact::RoundOpened { .. }) => self.newcomers = Some(BTreeSet::new()),
+            Seen::Fact(Fact::RoundOpened { servers, .. }) => self.roster.clone_from(servers),
+            Seen::Fact(Fact::RoundLive { .. }) => {
+                self.newcomers.get_or_insert_default().retain(|server| !self.roster.contains(server));
+            }
             Seen::Step(Step::Pending(clients)) if clients.is_empty() => {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
             }
@@ -353,15 +358,21 @@ mod tests {
     }
 
     #[test]
-    fn a_header_lacks_a_new_server_until_the_next_round_opens() {
+    fn a_header_lacks_a_new_server_until_a_round_with_it_is_live() {
+        let go_live = |judge: &mut Judge<Blame>, round| {
+            judge.fact("server-1", opened(round, 1)).unwrap();
+            let live = Fact::RoundLive { round: Round(round), header: Digest::default(), refused: 0 };
+            judge.fact("server-1", live).unwrap();
+        };
         let mut judge = judge(Duration::ZERO);
-        judge.fact("server-1", opened(1, 1)).unwrap();
-        judge.see("server-3", started()).unwrap();
+        go_live(&mut judge, 1);
+        judge.see("server-2", started()).unwrap();
         judge.pass(grace::BLAME);
-        judge.fact("client-1", stalled("declines", "server-3")).expect("no round has opened since its start");
-
         judge.fact("server-1", opened(2, 1)).unwrap();
-        judge.fact("client-1", stalled("declines", "server-3")).expect_err("it should be in the roster");
+        judge.fact("client-1", stalled("declines", "server-2")).expect("no client has that header");
+
+        go_live(&mut judge, 3);
+        judge.fact("client-1", stalled("declines", "server-2")).expect_err("it is in the roster");
     }
 
     #[test]

@@ -42,6 +42,10 @@ pub(super) fn strip_signature(message: &[u8]) -> Option<Vec<(Channel, Bytes)>> {
             Some(vec![protocol(&Message::Record { record, signatures })])
         }
         Message::RecordSigned { .. } => Some(Vec::new()),
+        Message::Disclaimed { mut disclaimers } => {
+            disclaimers.pop();
+            Some(vec![protocol(&Message::Disclaimed { disclaimers })])
+        }
         _ => None,
     }
 }

@@ -437,16 +437,18 @@ impl Site for Machines {
         Ok(())
     }
 
-    /// The command links with the aggregators and one server. The others get the statement from these.
+    /// The command links with the aggregators and one server that answers. The others get the statement from these.
     fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>> {
         let machines = &self.machines;
         let statement =
             self.cast.sign_statement(operator, servers, &|node| machines[node].host.address().to_string());
         self.collector.look(operator, self.now(), Seen::Declared(&statement));
         self.publish_history(operator, &statement);
+        let collector = &self.collector;
         let running = |role| {
             self.cast
                 .of_role(self.cast.get(operator).home, role)
+                .filter(move |node| role != Role::Server || !collector.is_paused(*node))
                 .filter_map(|node| self.get(node).handle.clone())
         };
         let handles: Vec<_> = running(Role::Server).take(1).chain(running(Role::Aggregator)).collect();

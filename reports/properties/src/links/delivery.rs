@@ -63,24 +63,26 @@ impl Delivery {
                     Some(Input::Unlinked { peer }) => _ = self.links.remove(&(subject.node, *peer)),
                     _ => {}
                 }
-                effects.iter().for_each(|effect| self.emit(now, subject, effect));
+                effects.iter().for_each(|effect| self.emit(now, subject, effect, nodes));
             }
             // A client's reader uses the client's links.
             Seen::Step(Step::Shared(Step::Took { effects, .. })) => {
-                effects.iter().for_each(|effect| self.emit(now, subject, effect));
+                effects.iter().for_each(|effect| self.emit(now, subject, effect, nodes));
             }
             _ => {}
         }
         Ok(())
     }
 
-    fn emit(&mut self, now: Time, subject: &Subject, effect: &Effect) {
+    fn emit(&mut self, now: Time, subject: &Subject, effect: &Effect, nodes: &Nodes<'_>) {
         let Effect::Send { to, bytes } = effect else { return };
         let Some(link) = self.links.get_mut(&(subject.node, *to)) else { return };
         if subject.role == Role::Client && is_envelope(bytes) {
             return;
         }
-        let may_be_dropped = !self.audiences.must_serve(subject, *to, link.has_delivered);
+        // Of several nodes with one identity, any may be at the other end.
+        let has_seen_key = link.has_delivered && nodes.of(to).is_some();
+        let may_be_dropped = !self.audiences.must_serve(subject, *to, has_seen_key);
         link.pending.push_back(Emitted { at: now, bytes: Arc::clone(bytes), may_be_dropped });
     }
 
