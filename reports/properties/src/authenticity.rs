@@ -12,7 +12,7 @@ mod senders;
 mod snapshots;
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use litemap::LiteMap;
 use memchr::memmem;
@@ -83,8 +83,8 @@ pub struct Authenticity {
     relays: LiteSet<usize>,
     /// The nodes that are or ever were Byzantine. They may have signed an extreme epoch themselves.
     once_byzantine: LiteSet<usize>,
-    /// By node and peer: whether the last hello was forged, and when the last genuine one arrived.
-    hellos: BTreeMap<(usize, PeerId), (bool, Option<Time>)>,
+    /// By node and peer.
+    hellos: BTreeMap<(usize, PeerId), Hellos>,
     /// The committee of each server.
     committees: LiteMap<usize, committee::Config>,
     /// By server.
@@ -93,6 +93,32 @@ pub struct Authenticity {
     registrations: LiteMap<usize, Vec<Command>>,
     samples: Samples,
     cases: u64,
+}
+
+/// The hellos that a server has got from one peer.
+#[derive(Debug, Default)]
+struct Hellos {
+    is_last_forged: bool,
+    /// When the genuine ones arrived that have not led to a link, oldest first.
+    unused: VecDeque<Time>,
+}
+
+impl Hellos {
+    fn forget_expired(&mut self, now: Time) {
+        self.unused.retain(|at| now.since(*at) <= HANDSHAKE);
+    }
+
+    fn receive(&mut self, now: Time, is_forged: bool) {
+        self.forget_expired(now);
+        self.is_last_forged = is_forged;
+        self.unused.extend((!is_forged).then_some(now));
+    }
+
+    /// Returns whether a genuine hello can explain a new link.
+    fn link(&mut self, now: Time) -> bool {
+        self.forget_expired(now);
+        self.unused.pop_front().is_some() || !self.is_last_forged
+    }
 }
 
 impl Authenticity {
@@ -107,7 +133,7 @@ impl Authenticity {
     }
 
     /// What an honest node has done with a forgery, if anything.
-    fn misuse(&self, now: Time, subject: &Subject, seen: Seen<'_>) -> Option<String> {
+    fn misuse(&self, subject: &Subject, seen: Seen<'_>) -> Option<String> {
         match seen {
             Seen::Traffic(Traffic::Sends(frame)) => {
                 Some(format!("passes on a forged {}", forgery_in(frame)?))
@@ -124,12 +150,6 @@ impl Authenticity {
                     "witnesses a forged {}",
                     note.signatures.iter().find_map(|it| forgery_in(&it.1.0))?
                 ))
-            }
-            Seen::Fact(Fact::Linked { peer, role: Role::Server }) if subject.role == Role::Server => {
-                let (is_forged, genuine) = self.hellos.get(&(subject.node, *peer))?;
-                (*is_forged && genuine.is_none_or(|at| now.since(at) > HANDSHAKE)).then(|| {
-                    format!("has linked with {}, whose proof of the committee secret is forged", peer.short())
-                })
             }
             Seen::Mixed(mixed)
                 if subject.role == Role::Client && self.attesting.contains_key(&subject.node) =>
@@ -241,8 +261,16 @@ impl Property for Authenticity {
             }
             Seen::Admits { clients, .. } => _ = self.attesting.insert(subject.node, clients),
             Seen::Traffic(Traffic::Greeted { peer, is_forged }) => {
-                let (last, genuine) = self.hellos.entry((subject.node, peer)).or_default();
-                (*last, *genuine) = (is_forged, if is_forged { *genuine } else { Some(now) });
+                self.hellos.entry((subject.node, peer)).or_default().receive(now, is_forged);
+            }
+            Seen::Fact(Fact::Linked { peer, role: Role::Server }) if subject.role == Role::Server => {
+                if !self.hellos.entry((subject.node, *peer)).or_default().link(now) && !subject.liar {
+                    return Err(format!(
+                        "{} has linked with {}, whose proof of the committee secret is forged",
+                        subject.name,
+                        peer.short()
+                    ));
+                }
             }
             _ => {}
         }
@@ -258,7 +286,7 @@ impl Property for Authenticity {
         if self.cases == 0 || subject.liar {
             return Ok(());
         }
-        self.misuse(now, subject, seen).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
+        self.misuse(subject, seen).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
     }
 
     fn needs_internals(&self) -> bool {
@@ -314,8 +342,13 @@ mod tests {
             judge.see("server-1", greeted(is_forged)).expect("a hello proves nothing yet");
         }
         judge.fact("server-1", linked()).expect("the genuine one may still be examined");
-        judge.pass(2 * HANDSHAKE);
         judge.fact("server-1", linked()).expect_err("only the forged one is left");
+
+        for is_forged in [false, true] {
+            judge.see("server-1", greeted(is_forged)).unwrap();
+        }
+        judge.pass(2 * HANDSHAKE);
+        judge.fact("server-1", linked()).expect_err("the genuine one has timed out");
     }
 
     #[test]

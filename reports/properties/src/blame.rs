@@ -62,10 +62,10 @@ pub(crate) struct BlameChecker {
     pending_until: LiteMap<PeerId, Time>,
     /// When each aggregator last refused a roster while a server had a fault. It folds no round of such a roster.
     roster_refused_at: LiteMap<PeerId, Time>,
-    /// The servers that no live header has had since their start. `None` before any such header.
-    newcomers: Option<BTreeSet<PeerId>>,
-    /// That of the last round that has opened.
-    roster: Vec<PeerId>,
+    /// The servers that no live header could have had yet, and when each started. `None` before any such header.
+    newcomers: Option<LiteMap<PeerId, Time>>,
+    /// When the last round opened, and its roster.
+    opened: (Time, Vec<PeerId>),
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -95,7 +95,7 @@ impl BlameChecker {
         let is_explained = is_wrong_pin
             || may_withhold
             || lacks_server
-            || cause == "declines" && self.newcomers.as_ref().is_some_and(|new| new.contains(peer))
+            || cause == "declines" && self.newcomers.as_ref().is_some_and(|new| new.contains_key(peer))
             || cause == "declines" && self.replays.has_misled(&subject.peer)
             || cluster.is_peer_faulty(peer)
             || self.mismatched.contains(&(subject.peer, *peer));
@@ -163,12 +163,15 @@ impl Checker for BlameChecker {
             }
             Seen::Started(_) if subject.role == Role::Server => {
                 if let Some(newcomers) = &mut self.newcomers {
-                    newcomers.insert(subject.peer);
+                    newcomers.insert(subject.peer, now);
                 }
             }
-            Seen::Fact(Fact::RoundOpened { servers, .. }) => self.roster.clone_from(servers),
+            Seen::Fact(Fact::RoundOpened { servers, .. }) => self.opened = (now, servers.clone()),
             Seen::Fact(Fact::RoundLive { .. }) => {
-                self.newcomers.get_or_insert_default().retain(|server| !self.roster.contains(server));
+                let (opened_at, roster) = &self.opened;
+                self.newcomers.get_or_insert_default().retain(|server, started_at| {
+                    !roster.contains(server) && opened_at.since(*started_at) < grace::BLAME
+                });
             }
             Seen::Step(Step::Pending(clients)) if clients.is_empty() => {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
@@ -358,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_lacks_a_new_server_until_a_round_with_it_is_live() {
+    fn a_header_lacks_a_new_server_until_a_later_round_is_live() {
         let go_live = |judge: &mut Judge<Blame>, round| {
             judge.fact("server-1", opened(round, 1)).unwrap();
             let live = Fact::RoundLive { round: Round(round), header: Digest::default(), refused: 0 };
@@ -366,13 +369,14 @@ mod tests {
         };
         let mut judge = judge(Duration::ZERO);
         go_live(&mut judge, 1);
-        judge.see("server-2", started()).unwrap();
+        judge.see("server-3", started()).unwrap();
+        go_live(&mut judge, 2);
         judge.pass(grace::BLAME);
-        judge.fact("server-1", opened(2, 1)).unwrap();
-        judge.fact("client-1", stalled("declines", "server-2")).expect("no client has that header");
+        judge.fact("server-1", opened(3, 1)).unwrap();
+        judge.fact("client-1", stalled("declines", "server-3")).expect("no client has that header");
 
-        go_live(&mut judge, 3);
-        judge.fact("client-1", stalled("declines", "server-2")).expect_err("it is in the roster");
+        go_live(&mut judge, 4);
+        judge.fact("client-1", stalled("declines", "server-3")).expect_err("it should be in the roster");
     }
 
     #[test]

@@ -102,6 +102,8 @@ struct Reader {
     saved: Option<(LogId, Round)>,
     /// What any of its processes has delivered.
     delivered: BTreeSet<Digest>,
+    /// The logs whose first record any of them has delivered as provisional.
+    begun_provisionally: BTreeSet<LogId>,
     /// Only a simulated reader has one.
     owed: Option<Owed>,
     /// Only a simulated archive has one.
@@ -309,9 +311,10 @@ impl ReadingChecker {
                 need(reader.saved.iter().all(is_kept), "position", || {
                     "resumes before its saved position".to_owned()
                 })?;
-                let is_known = positions.iter().all(|&(_, round, digest)| {
+                let is_known = positions.iter().all(|&(log, round, digest)| {
                     let is_before_log = (round, digest) == (Round(0), Digest::default());
-                    is_before_log || reader.delivered.contains(&digest)
+                    is_before_log && reader.is_member && reader.begun_provisionally.contains(&log)
+                        || reader.delivered.contains(&digest)
                 });
                 need(is_known, "position", || "resumes after a record that it never delivered".to_owned())
             }
@@ -469,6 +472,9 @@ impl Reader {
             "changes the log without notice".to_owned()
         })?;
         self.delivered.insert(digest);
+        if !confirmed && record.previous == Digest::default() {
+            self.begun_provisionally.insert(record.log);
+        }
         let log = self.logs.entry(record.log).or_default();
         if is_first {
             log.last = (Round(round.0 - 1), record.previous);

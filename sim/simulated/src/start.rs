@@ -276,15 +276,14 @@ impl Machines {
         let behind = Arc::new(Withholding { late: self.get(node).late.clone(), inner: behind });
         let (collector, liar) = (self.collector.clone(), self.get(node).liar.clone());
         let role = self.cast.get(node).role;
-        let behind = Arc::new(Observed { collector, node, role, is_private, liar, inner: behind });
+        let peer = self.cast.peer(node);
+        let behind = Arc::new(Observed { collector, node, peer, role, is_private, liar, inner: behind });
         let params = self.get(node).build.params;
         let behind: Arc<dyn Tap> =
             if self.compact_records { Arc::new(Expanding::new(params, behind)) } else { behind };
         match (leaking, role) {
             (Some(leaking), _) => leaking,
-            (None, Role::Server) => {
-                Arc::new(Inspector::new(self.collector.clone(), node, self.cast.peer(node), behind))
-            }
+            (None, Role::Server) => Arc::new(Inspector::new(self.collector.clone(), node, peer, behind)),
             (None, Role::Client | Role::Aggregator) => behind,
         }
     }

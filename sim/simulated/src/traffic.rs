@@ -25,6 +25,7 @@ use super::collector::Collector;
 pub(super) struct Observed {
     pub(super) collector: Collector,
     pub(super) node: NodeId,
+    pub(super) peer: PeerId,
     pub(super) role: Role,
     pub(super) is_private: bool,
     pub(super) liar: Liar,
@@ -41,10 +42,16 @@ impl Observed {
     }
 }
 
-/// Whether it has anything of a round, of who takes part, or of the history.
-fn tells_of_rounds(channel: Channel, message: &Bytes) -> bool {
+/// Whether it has anything of a round, of who takes part, or of the history. The bundles of the two ends are known to both.
+fn tells_of_rounds(from: PeerId, to: PeerId, channel: Channel, message: &Bytes) -> bool {
     match channel {
-        Channel::Protocol => !wire::is_registration(message),
+        // Nearly all messages are of other kinds, and need not be decoded.
+        Channel::Protocol if !wire::is_registration(message) => true,
+        Channel::Protocol => match wire::decode(message) {
+            Ok(Message::Bundle(bundle)) => bundle.peer != from,
+            Ok(Message::BundleRefused { last, .. }) => last.is_some_and(|bundle| bundle.peer != to),
+            _ => true,
+        },
         Channel::Bulk => !matches!(Chunk::decode(message), Some((_, Chunk::NotFound | Chunk::Unavailable))),
         Channel::Control => matches!(
             Frame::decode(message),
@@ -61,7 +68,7 @@ impl Tap for Observed {
         if channel == Channel::Protocol {
             self.collector.look(self.node, now(), Seen::Transmits { to, bytes: &message });
         }
-        if self.is_private && self.role != Role::Client && tells_of_rounds(channel, &message) {
+        if self.is_private && self.role != Role::Client && tells_of_rounds(self.peer, to, channel, &message) {
             self.collector.look(self.node, now(), Seen::Access(Access::Serves(to)));
         }
         if self.is_shown(channel) {

@@ -81,7 +81,7 @@ impl Delivery {
             return;
         }
         // Of several nodes with one identity, any may be at the other end.
-        let has_seen_key = link.has_delivered && nodes.of(to).is_some();
+        let has_seen_key = link.has_delivered && !nodes.is_shared(to);
         let may_be_dropped = !self.audiences.must_serve(subject, *to, has_seen_key);
         link.pending.push_back(Emitted { at: now, bytes: Arc::clone(bytes), may_be_dropped });
     }

@@ -88,6 +88,11 @@ impl Nodes<'_> {
             .filter(|process| process.peer == *peer)
     }
 
+    /// Whether this identity has run on several nodes.
+    pub(super) fn is_shared(&self, peer: &PeerId) -> bool {
+        self.tracked.homes.get(peer) == Some(&None)
+    }
+
     /// Since when nothing keeps a process from making a link, not even the remains of an earlier fault.
     pub(super) fn ready_since(&self, process: &Process) -> Time {
         let recovered_at = self.cluster.connections_recovered_at(process.node);

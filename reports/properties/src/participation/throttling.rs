@@ -48,6 +48,7 @@ struct OpenRound {
 struct Client {
     name: String,
     throttle: Throttle,
+    is_stopped: bool,
     /// When the records that show its absence can have passed the throttle, and an earlier back-off has ended.
     may_wait_until: Time,
     /// How many rounds it has missed since it was in one. `None` if it may have another reason to miss them.
@@ -128,7 +129,7 @@ impl Throttling {
                 client.missed = None;
             }
             Seen::Started(_) | Seen::Killed | Seen::Exited { .. } | Seen::Fact(Fact::Departing) => {
-                client.throttle = Throttle::None;
+                client.is_stopped = !matches!(seen, Seen::Started(_));
                 client.missed = None;
                 client.backoff = None;
             }
@@ -153,7 +154,8 @@ impl Throttling {
         let Some(open) = self.open.as_mut().filter(|open| open.id == id) else { return };
         open.is_finalized = true;
         for (_, client) in self.clients.iter_mut().filter(|(peer, _)| open.participants.contains(peer)) {
-            client.missed = Some(0);
+            // An envelope can outlast its process.
+            client.missed = (!client.is_stopped).then_some(0);
             client.shares_blame = false;
         }
     }
@@ -218,7 +220,7 @@ mod tests {
 
     use super::super::Participation;
     use super::*;
-    use crate::sample::{Judge, opened, peer, record};
+    use crate::sample::{Judge, opened, peer, record, started};
 
     const THROTTLE: [Seen<'_>; 2] =
         [Seen::RouteThrottled { bandwidth: 1_024, has_full_records: false }, Seen::Hindered { over: false }];
@@ -231,6 +233,14 @@ mod tests {
         for seen in before.iter().chain(&THROTTLE) {
             judge.see("client-1", *seen).unwrap();
         }
+        first_violation(judge, after, do_rounds_finish)
+    }
+
+    fn first_violation(
+        mut judge: Judge<Participation>,
+        after: &[(&str, Seen<'_>)],
+        do_rounds_finish: bool,
+    ) -> Option<u64> {
         judge.fact("server-1", opened(1, 1)).unwrap();
         finish(&mut judge, 1, "client-1");
         for (node, seen) in after {
@@ -264,6 +274,17 @@ mod tests {
     fn another_client_excuses_only_a_stall() {
         assert_eq!(noticed(&[], &[("client-2", Seen::Killed)], true), Some(12));
         assert_eq!(noticed(&[], &[("client-2", Seen::Killed)], false), None);
+    }
+
+    #[test]
+    fn a_restart_does_not_end_the_count() {
+        assert_eq!(noticed(&[], &[("client-1", Seen::Killed)], true), None);
+        let mut judge = Judge::new(Participation::default());
+        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).unwrap();
+        for seen in THROTTLE.into_iter().chain([Seen::Killed, started()]) {
+            judge.see("client-1", seen).unwrap();
+        }
+        assert_eq!(first_violation(judge, &[], true), Some(12));
     }
 
     #[test]

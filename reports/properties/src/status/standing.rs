@@ -38,8 +38,10 @@ pub(super) struct Truth {
     homes: BTreeMap<PeerId, LiteSet<usize>>,
     /// The participant floor of each running server, if it knows a leader.
     floors: LiteMap<usize, Option<u32>>,
-    /// When a node last started or ended, had a fault or another list, or was barred.
+    /// When a node last started or ended, had a fault or another list, or was barred for the first time since any of that.
     changed_at: Time,
+    /// The clients that were barred since then.
+    barred: BTreeSet<PeerId>,
     /// The records that the adversary has made up.
     forged: BTreeSet<Digest>,
 }
@@ -81,14 +83,15 @@ impl Truth {
                 self.homes.entry(subject.peer).or_default().insert(subject.node);
                 self.envelopes.remove(&subject.node);
                 self.outcomes.remove(&subject.node);
-                self.changed_at = now;
+                self.change(now);
             }
             Seen::Killed | Seen::Exited { .. } => {
                 self.floors.remove(&subject.node);
-                self.changed_at = now;
+                self.change(now);
             }
-            _ if seen.is_fault_change() => self.changed_at = now,
-            Seen::Approves(_) | Seen::Step(Step::Allows(_)) | Seen::Fact(Fact::ClientBarred { .. }) => {
+            _ if seen.is_fault_change() => self.change(now),
+            Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.change(now),
+            Seen::Fact(Fact::ClientBarred { .. }) if self.barred.insert(subject.peer) => {
                 self.changed_at = now
             }
             Seen::Status(view) if subject.role == Role::Server => {
@@ -121,6 +124,11 @@ impl Truth {
             }
             _ => {}
         }
+    }
+
+    fn change(&mut self, now: Time) {
+        self.changed_at = now;
+        self.barred.clear();
     }
 
     fn confirm(&mut self, client: &Subject, round: (Round, LogId), record: &Digest) {
