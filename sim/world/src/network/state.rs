@@ -408,6 +408,11 @@ impl Connection {
         &self.ends[side.index()]
     }
 
+    /// The sender and the receiver of what this side sends.
+    const fn direction(&self, side: Side) -> (NodeIndex, NodeIndex) {
+        (self.end(side).node, self.end(side.other()).node)
+    }
+
     const fn end_mut(&mut self, side: Side) -> &mut End {
         &mut self.ends[side.index()]
     }

@@ -9,7 +9,7 @@ use crate::runtime::now;
 impl State {
     pub(in crate::network) fn close(&mut self, id: u64, side: Side, code: u32, effects: &mut Effects) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         let end = connection.end_mut(side);
         if end.life != Life::Open {
             return;
@@ -37,7 +37,7 @@ impl State {
 
     pub(super) fn arrive_close(&mut self, id: u64, side: Side, code: u32, effects: &mut Effects) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         let waits = connection.end(side).streams.iter().any(|stream| !stream.under_way.is_empty());
         if self.is_cut(from, to) {
             // A close is sent once; the other end finds out by the idle timeout.

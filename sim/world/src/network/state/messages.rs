@@ -32,7 +32,7 @@ impl State {
         effects: &mut Effects,
     ) -> Result<(), LinkError> {
         let connection = self.connections.get_mut(&id).ok_or(LinkError::Closed(0))?;
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         match connection.end(side).life {
             Life::Open => {}
             Life::Closed(code) => return Err(LinkError::Closed(code)),
@@ -177,7 +177,7 @@ impl State {
 
     pub(super) fn arrive(&mut self, id: u64, side: Side, channel: usize, place: u64, effects: &mut Effects) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         let stream = &mut connection.end_mut(side).streams[channel];
         assert_eq!(place, stream.arrived, "the network has reordered or lost a message of a stream");
         stream.arrived += 1;
@@ -253,7 +253,7 @@ impl State {
 
     fn hand_over(&mut self, id: u64, side: Side, channel: Channel, message: Bytes, effects: &mut Effects) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         let end = connection.end_mut(side.other());
         if end.life != Life::Open {
             self.drop_message(id, side, channel, &message);
@@ -269,7 +269,7 @@ impl State {
 
     fn drop_message(&mut self, id: u64, side: Side, channel: Channel, message: &Bytes) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
-        let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+        let (from, to) = connection.direction(side);
         connection.end_mut(side).outstanding -= message.len();
         self.counts.dropped += 1;
         self.message(Kind::Dropped, from, to, id, channel, message);

@@ -73,7 +73,7 @@ impl State {
             if !connection.end(side).streams[channel].stopped {
                 continue;
             }
-            let (from, to) = (connection.end(side).node, connection.end(side.other()).node);
+            let (from, to) = connection.direction(side);
             let model = self.model(from, to);
             let takes = self.fates(from, to, "resume").decide(Occasion::takes);
             // The sender retransmits at a random point of its retransmission timeout.
