@@ -79,8 +79,7 @@ struct RelayDriver<W: Observer, C: Checks> {
     quotes: Forwarding,
     /// Clients' requests for the files of the aggregator's archive.
     downloads: Downloads,
-    /// One event for each of them that was answered.
-    served: Mailbox<NodeHost<W, C>, ()>,
+    served: Mailbox<NodeHost<W, C>, downloads::Progress>,
     shortage: Announced,
 }
 
@@ -91,7 +90,7 @@ impl<W: Observer, C: Checks> RelayDriver<W, C> {
         let (reply, answer) = oneshot::channel();
         node.download(self, request.range.clone(), reply);
         let chunk = async { answer.await.map_or(Chunk::Unavailable, |downloaded| downloaded.chunk) };
-        downloads::answer(node, &request, chunk, (&self.served, ()));
+        downloads::answer(&request, chunk, &self.served, |progress| progress);
     }
 
     /// An aggregator gets the quotes of clients. A client gets those of the roster, through the aggregator.
@@ -173,8 +172,8 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for RelayDriver<W, C> {
     }
 
     fn mail(&mut self, node: &mut Node<W, C>) {
-        if self.served.take().is_some() {
-            self.downloads.finish();
+        if let Some(progress) = self.served.take() {
+            self.downloads.advance(node, progress);
             self.serve(node);
         }
     }

@@ -417,6 +417,13 @@ impl<N: Connection> Links<N> {
         }
     }
 
+    /// Sends a part of a file on a connection, if its peer may read rounds.
+    pub fn send_chunk_if_served(&self, id: ConnectionId, chunk: Bytes) {
+        if let Some(entry) = self.entries.get(&id).filter(|entry| entry.access.is_served()) {
+            entry.connection.send(Channel::Bulk, chunk).unwrap_or_default();
+        }
+    }
+
     /// Sends a frame to a linked peer.
     pub fn send_frame(&self, peer: &PeerId, frame: &Frame) {
         self.send_to(peer, Channel::Control, frame.encode().into());

@@ -32,7 +32,7 @@ const _: () = assert!(SWEEP_INTERVAL.as_secs() < LISTING_AGE_MAX.as_secs());
 /// The end of one of the history's background tasks.
 pub(super) enum TaskResult {
     Written(io::Result<()>),
-    Served,
+    Served(downloads::Progress),
     Swept(io::Result<SweepReport>),
     Downloaded(Chunk),
     Planned(io::Result<FillPlan>),
@@ -120,8 +120,8 @@ impl<W: Observer, C: Checks> History<W, C> {
         let mut step = None;
         match result {
             TaskResult::Written(result) => self.written(node, result),
-            TaskResult::Served => {
-                self.downloads.finish();
+            TaskResult::Served(progress) => {
+                self.downloads.advance(node, progress);
                 self.serve(node);
             }
             TaskResult::Swept(result) => self.swept(node, result),
@@ -233,15 +233,15 @@ impl<W: Observer, C: Checks> History<W, C> {
     /// Answers the next request, if its turn has come.
     pub(super) fn serve(&mut self, node: &Node<W, C>) {
         let Some(request) = self.downloads.next() else { return };
-        let done = (&self.mailbox, Mail::History(TaskResult::Served));
+        let mail = |progress| Mail::History(TaskResult::Served(progress));
         if let Some(chunk) = self.answer_from_memory(node, &request.range) {
-            return downloads::answer(node, &request, async { chunk }, done);
+            return downloads::answer(&request, async { chunk }, &self.mailbox, mail);
         }
 
         let range = request.range.clone();
         let reading = on_archive(&node.host, &self.archive, move |archive| archive.read(&range));
         let chunk = async { reading.await.unwrap_or(Chunk::Unavailable) };
-        downloads::answer(node, &request, chunk, done);
+        downloads::answer(&request, chunk, &self.mailbox, mail);
     }
 
     fn answer_from_memory(&self, node: &Node<impl Observer, impl Checks>, range: &Range) -> Option<Chunk> {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use bytes::Bytes;
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::checks::Checks;
 use zipnet_link::connection::download::{Chunk, Range};
@@ -11,7 +12,6 @@ use zipnet_link::endpoint::Mailbox;
 use crate::admit::ConnectionId;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
-use crate::world::{Channel, Connection as _};
 
 /// The limit for all peers together.
 const BYTES_PER_SECOND: u32 = 2 << 20;
@@ -48,7 +48,7 @@ impl Downloads {
         self.queues.iter_mut().for_each(|queue| queue.retain(|request| is_kept(request.id)));
     }
 
-    /// The request to [`answer`] now. No other follows before [`Self::finish`].
+    /// The request to [`answer`] now. No other follows before its pause is over.
     pub(crate) fn next(&mut self) -> Option<Request> {
         if self.is_busy {
             return None;
@@ -58,29 +58,37 @@ impl Downloads {
         self.queues[self.turn].pop_front()
     }
 
-    pub(crate) const fn finish(&mut self) {
-        self.is_busy = false;
+    pub(crate) fn advance<W: Observer, C: Checks>(&mut self, node: &Node<W, C>, progress: Progress) {
+        match progress {
+            // The peer may have been taken off the list since its request. It asks again if the answer is lost.
+            Progress::Read { id, chunk } => node.links.send_chunk_if_served(id, chunk),
+            Progress::Paused => self.is_busy = false,
+        }
     }
 }
 
-/// Sends a chunk once it is ready, pauses for as long as the rate limit requires, and then mails `done`.
+/// The two steps of an answer, for [`Downloads::advance`].
+#[derive(Debug)]
+pub(crate) enum Progress {
+    Read { id: ConnectionId, chunk: Bytes },
+    Paused,
+}
+
+/// Mails the chunk once it is ready, and the end of the pause that the rate limit requires after it.
 pub(crate) fn answer<W: Observer, C: Checks, E: Send + 'static>(
-    node: &Node<W, C>,
     request: &Request,
     chunk: impl Future<Output = Chunk> + Send + 'static,
-    (mailbox, done): (&Mailbox<NodeHost<W, C>, E>, E),
+    mailbox: &Mailbox<NodeHost<W, C>, E>,
+    mail: fn(Progress) -> E,
 ) {
-    let (connection, number) =
-        (node.links.get(request.id).map(|entry| entry.connection.clone()), request.number);
+    let (id, number) = (request.id, request.number);
     // What was asked for counts, so that the pause does not depend on the size of the messages in a file.
     let pause = Duration::from_secs(request.range.len.max(CHUNK_BYTES_MIN).into()) / BYTES_PER_SECOND;
+    let early = mailbox.clone();
     mailbox.spawn(async move {
-        if let Some(connection) = connection {
-            // The peer asks again if the answer is lost.
-            connection.send(Channel::Bulk, chunk.await.encode(number)).unwrap_or_default();
-        }
+        early.send(mail(Progress::Read { id, chunk: chunk.await.encode(number) }));
         W::Runtime::sleep(pause).await;
-        Some(done)
+        Some(mail(Progress::Paused))
     });
 }
 
@@ -100,7 +108,7 @@ mod tests {
         let served = std::iter::from_fn(|| {
             let request = downloads.next()?;
             assert!(downloads.next().is_none());
-            downloads.finish();
+            downloads.is_busy = false;
             Some(request.number)
         });
         assert_eq!(Vec::from_iter(served), [2, 5, 3, 6, 4]);
