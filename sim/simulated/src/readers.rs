@@ -211,7 +211,9 @@ impl Application {
             Err(_) if world.disk().is_frozen() => pending().await,
             Err(error) => error,
         };
-        let exit = Exit { code: ExitCode::Failed, reason: format!("failed to keep what was read: {error}") };
+        let code =
+            if error.kind() == io::ErrorKind::InvalidInput { ExitCode::Config } else { ExitCode::Failed };
+        let exit = Exit { code, reason: format!("failed to keep what was read: {error}") };
         world.observe(Event::Exiting { code: exit.code, reason: exit.reason.clone() });
         exit
     }

@@ -66,7 +66,8 @@ impl Catalog {
             };
             let index = Index::parse(&bytes).map_err(unusable)?;
             if !index.is_of(instance) {
-                return Err(io::Error::other(format!("it belongs to instance {}", index.instance)));
+                let text = format!("it belongs to instance {}", index.instance);
+                return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
             }
             listed.extend(stored_index.insert(index).logs.iter().map(|(log, _)| *log));
         }
