@@ -101,6 +101,16 @@ impl Cursor {
         known.map(|known| known.round).filter(|round| *round >= self.start.round())
     }
 
+    /// The provisional records before `start`, which are authentic.
+    fn passed(&self) -> impl Iterator<Item = Link> {
+        self.provisional.iter().copied().filter(|known| known.round < self.start.round())
+    }
+
+    /// Continues after a gap. The records before it may still be confirmed.
+    fn skip_to(&mut self, round: Round) {
+        *self = Self { provisional: self.passed().collect(), ..Self::new(Start::From(round)) };
+    }
+
     /// After the last delivered record.
     fn tip(&self) -> Start {
         let last = self.provisional.back().filter(|last| last.round >= self.start.round());
@@ -235,6 +245,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             self.deliver(live, is_authentic).await;
             if is_authentic {
                 self.recover_gaps(log).await;
+                self.recover_signatures(log).await;
             }
         } else if !is_old && (live.confirmed || !self.checks.enforce(Check::GapsConfirmed)) {
             self.reach(live).await;
@@ -343,7 +354,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// Reports the rounds before `oldest` as missing, and continues with that one.
     async fn skip(&mut self, log: LogId, oldest: Round) {
         let from = self.cursor(log).start.round();
-        *self.cursor(log) = Cursor::new(Start::From(oldest));
+        self.cursor(log).skip_to(oldest);
         match &mut self.recovery.attempt {
             Some(attempt) => attempt.has_failed = true,
             None => self.archives.io.deliver(Item::Gap(Gap { log, from, oldest })).await,

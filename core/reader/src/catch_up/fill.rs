@@ -282,7 +282,12 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         self.cursor(log).start.round() > span.last.round
     }
 
-    async fn deliver_archived(&mut self, signed: SignedRecord, confirmed: bool, params: RoundParams) {
+    pub(super) async fn deliver_archived(
+        &mut self,
+        signed: SignedRecord,
+        confirmed: bool,
+        params: RoundParams,
+    ) {
         self.archives.progressed();
         let note = Box::new(signed.note());
         self.deliver(

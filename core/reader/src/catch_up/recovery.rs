@@ -1,7 +1,8 @@
 //! Fetches the records of a member's gaps later, because an aggregator can get them from another one at any time.
 //!
-//! The record after a gap names the last missing one, so an attempt is an ordinary `fill` up to that one. Attempts follow
-//! the clock and the public records, and never the member's own messages.
+//! The record after a gap names the last missing one, so an attempt is an ordinary `fill` up to that one. The signatures
+//! of a record that has stayed provisional are fetched too. Attempts follow the clock and the public records, and never
+//! the member's own messages.
 
 use core::time::Duration;
 use std::collections::VecDeque;
@@ -33,8 +34,11 @@ pub struct OpenGap {
 pub(super) struct Recovery {
     /// Oldest first.
     gaps: VecDeque<OpenGap>,
-    due: Time,
-    pause: Duration,
+    gap_attempts: Backoff,
+    /// The provisional records of the last attempt to get signatures, and the oldest one since then.
+    tried: Vec<Link>,
+    untried: Option<Link>,
+    signature_attempts: Backoff,
     /// While there is one, the delivered records belong to a gap.
     pub(super) attempt: Option<Attempt>,
 }
@@ -60,6 +64,19 @@ impl Recovery {
             self.gaps.pop_front();
         }
     }
+}
+
+#[derive(Debug, Default)]
+struct Backoff {
+    due: Time,
+    pause: Duration,
+}
+
+impl Backoff {
+    fn restart(&mut self, now: Time) {
+        self.pause = Duration::ZERO;
+        self.postpone(now);
+    }
 
     fn postpone(&mut self, now: Time) {
         self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
@@ -73,14 +90,13 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         let gap = OpenGap::new(log, self.cursor(log).start.round(), last);
         if let Some(attempt) = &mut self.recovery.attempt {
             attempt.remaining.push(gap);
-            *self.cursor(log) = Cursor::new(Start::From(gap.rounds.oldest));
+            self.cursor(log).skip_to(gap.rounds.oldest);
             return;
         }
 
         if self.member.is_some() {
             self.recovery.add(gap);
-            self.recovery.pause = Duration::ZERO;
-            self.recovery.postpone(self.archives.io.now());
+            self.recovery.gap_attempts.restart(self.archives.io.now());
             self.notify(Notice::GapOpened(gap)).await;
         }
         self.skip(log, gap.rounds.oldest).await;
@@ -89,7 +105,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
     /// Tries each gap, if that is due. The current operators must just have confirmed a record of the `live` log, so that
     /// former ones no longer count.
     pub(super) async fn recover_gaps(&mut self, live: LogId) {
-        if self.recovery.gaps.is_empty() || self.archives.io.now() < self.recovery.due {
+        if self.recovery.gaps.is_empty() || self.archives.io.now() < self.recovery.gap_attempts.due {
             return;
         }
 
@@ -100,9 +116,56 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             self.notify(Notice::GapTried { gap, remaining }).await;
         }
 
-        self.recovery.postpone(self.archives.io.now());
+        self.recovery.gap_attempts.postpone(self.archives.io.now());
         self.archives.reset();
         self.feed.set_filling(false);
+    }
+
+    /// Tries to confirm the provisional records before the last confirmed one, if that is due. The node asks for their
+    /// signatures only for a while, and its answer can be lost.
+    pub(super) async fn recover_signatures(&mut self, log: LogId) {
+        let (now, passed) = (self.archives.io.now(), Vec::from_iter(self.cursor(log).passed()));
+        if passed.is_empty() || self.member.is_none() {
+            return;
+        }
+
+        let untried = passed.iter().copied().find(|link| !self.recovery.tried.contains(link));
+        if untried.is_some() && untried != self.recovery.untried {
+            self.recovery.untried = untried;
+            self.recovery.signature_attempts.restart(now);
+        }
+        if now < self.recovery.signature_attempts.due {
+            return;
+        }
+
+        self.begin_filling(log, None);
+        for link in &passed {
+            self.confirm_from_archives(log, *link).await;
+        }
+        self.recovery.tried = passed;
+        self.recovery.signature_attempts.postpone(self.archives.io.now());
+        self.archives.reset();
+        self.feed.set_filling(false);
+    }
+
+    async fn confirm_from_archives(&mut self, log: LogId, link: Link) {
+        let number = self.archives.io.file_size().file_of(link.round);
+        for source in self.archives.order() {
+            let Some(copy) = self.archives.file(source, log, number).await else { continue };
+            let entry =
+                copy.file.entries().iter().find(|entry| entry.digest == link.digest && entry.confirmed);
+            let Some(Ok(signed)) = entry.map(|entry| entry.open(&copy.params, &self.checks)) else {
+                continue;
+            };
+
+            // An attempt does not wait for an archive.
+            self.recovery.attempt = Some(Attempt::default());
+            let is_confirmed = self.is_confirmed(&signed, source).await;
+            self.recovery.attempt = None;
+            if is_confirmed {
+                return self.deliver_archived(signed, true, copy.params).await;
+            }
+        }
     }
 
     /// Fills a gap without waiting, and without moving its log's cursor. Returns the parts that are still missing.
