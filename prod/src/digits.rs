@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
 
 /// A whole peer id, public key or fingerprint.
 pub(crate) fn id(text: &str) -> Result<PeerId, &'static str> {

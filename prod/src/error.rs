@@ -8,8 +8,7 @@ use std::fmt::{self, Display};
 use std::path::Path;
 
 use zipnet_facts::ExitCode;
-
-use crate::terminal;
+use zipnet_process::terminal;
 
 /// The exit code of a command that ran to its end, or the error that stopped it.
 pub(crate) type Outcome = Result<u8, CliError>;

@@ -46,7 +46,7 @@ pub(crate) fn decode(content: &[u8]) -> String {
 
 /// Describes a JSON error by its line and kind, without quoting the file, which may hold a secret.
 pub(crate) fn json_mistake(reason: &serde_json::Error) -> String {
-    format!("line {}: {}", reason.line(), zipnet_reports::input::json_mistake(reason))
+    format!("line {}: {}", reason.line(), zipnet_reports_format::input::json_mistake(reason))
 }
 
 fn needs_in_place_write(reason: &io::Error) -> bool {

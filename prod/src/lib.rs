@@ -1,6 +1,6 @@
 //! The programs that operators run.
 //!
-//! - [`process`]: the three node programs. It is re-exported from [`zipnet_process`], with the modules around it.
+//! - The three node programs only call [`zipnet_process::process`].
 //! - [`tool`]: the program `zipnet`.
 //! - [`tdx`]: the program `zipnet-tdx`.
 //!
@@ -11,8 +11,3 @@ mod error;
 mod files;
 pub mod tdx;
 pub mod tool;
-
-#[doc(hidden)]
-pub use tdx as attestation;
-pub use zipnet_process::{about, admin, flags, journal, observation, process, refusals, settings, usage};
-use zipnet_process::{audit_log, core_dumps, lines, terminal};

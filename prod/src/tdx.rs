@@ -9,9 +9,8 @@ use std::process;
 
 use clap::Command;
 use zipnet_facts::ExitCode;
+use zipnet_process::{flags, terminal};
 pub use zipnet_transport::platform;
-
-use crate::{flags, terminal};
 
 mod arguments;
 mod collateral;

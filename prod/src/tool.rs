@@ -19,11 +19,11 @@ use std::process;
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::ExitCode;
-use zipnet_world::environment;
+use zipnet_process::process::print_about;
+use zipnet_process::{flags, terminal};
+use zipnet_transport::environment;
 
 use crate::error::{CliError, Outcome};
-use crate::process::print_about;
-use crate::{flags, terminal};
 
 mod audit;
 mod compat;

@@ -12,29 +12,30 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::support::attacker::{Attacker, address, hear, try_say};
-use crate::support::kernel::Kernel;
-use crate::support::{
-    Instance, Line, Node, Process, cpu_turn, run, server_variables, until, until_fits, variables,
-};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 use tokio::sync::Semaphore;
 use zipnet_core::signatures::attestation::{BootKey, Prover, report_data};
 use zipnet_core::types::id::Role;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::{Address, Channel, Connection, Link};
+use zipnet_process::{flags, process};
 use zipnet_prod::tdx::platform::Platform;
 use zipnet_prod::tdx::platform::service::{self, Service};
-use zipnet_prod::{flags, process};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::measurement::{Measurement, ReportData};
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::{Build, FMSPC, Guest, Machine};
 use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
-use zipnet_world::attestation::{Trust, now};
-use zipnet_world::network::QuicConnection;
+use zipnet_transport::attestation::{Trust, now};
+use zipnet_transport::network::QuicConnection;
+
+use crate::support::attacker::{Attacker, address, hear, try_say};
+use crate::support::kernel::Kernel;
+use crate::support::{
+    Instance, Line, Node, Process, cpu_turn, run, server_variables, until, until_fits, variables,
+};
 
 const OLD: Measurement = Measurement([0x11; 48]);
 const NEW: Measurement = Measurement([0x22; 48]);

@@ -7,7 +7,7 @@ use serde_json::Value;
 use zipnet_core::machine::Abandonment;
 use zipnet_core::types::id::Role;
 use zipnet_facts::{ExitCode, Refusal};
-use zipnet_prod::flags;
+use zipnet_process::flags;
 
 const METRICS: &str = concat!(
     include_str!("../../core/node/src/metrics/server.txt"),

@@ -11,10 +11,10 @@ use std::fs;
 
 use bytes::Bytes;
 use zipnet_core::types::id::{LogId, Role};
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::world::Address;
-use zipnet_world::network::QuicConnection;
+use zipnet_transport::network::QuicConnection;
 
 use crate::support::attacker::{Attacker, identity};
 use crate::support::{Instance, Node, until};

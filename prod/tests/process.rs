@@ -751,8 +751,8 @@ fn a_broken_invariant_ends_with_70() {
     // The test binary runs this test again in a child process, which panics.
     if std::env::var_os("ZIPNET_TEST_BREAKS").is_some() {
         let journal =
-            zipnet_prod::journal::Journal::start(zipnet_node::config::Format::Json, "info").unwrap();
-        zipnet_prod::process::stop_on_panic(&journal);
+            zipnet_process::journal::Journal::start(zipnet_link::config::Format::Json, "info").unwrap();
+        zipnet_process::process::stop_on_panic(&journal);
         let broken = std::thread::spawn(|| panic!("the rounds of this test went backwards"));
         drop(broken.join());
         unreachable!("a panic in any thread ends the process");

@@ -16,9 +16,9 @@ use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::signatures::checkpoint::Note;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, StoreId};
 use zipnet_facts::{Account, Fact, RoundEnd};
-use zipnet_reports::Exit;
 use zipnet_reports::audit::{Audit, Expected, Input, Judgement};
-use zipnet_reports::audit_log::{Entry, Header, SUFFIX, Writer};
+use zipnet_reports_format::Exit;
+use zipnet_reports_format::audit_log::{Entry, Header, SUFFIX, Writer};
 
 const ROUNDS: u64 = 5_000;
 const LOG: LogId = LogId([9; 32]);

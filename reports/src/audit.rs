@@ -26,6 +26,7 @@ use std::path::Path;
 
 use serde::Serialize;
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_reports_format::Exit;
 
 use self::broadcasts::Broadcasts;
 pub use self::check::{Check, Judgement};
@@ -39,7 +40,6 @@ pub use self::rounds::{Coverage, Expected, Range};
 use self::rounds::{Rounds, WINDOW};
 use self::scenario::Process;
 use self::witnesses::Witnesses;
-use crate::Exit;
 
 /// The result of an audit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

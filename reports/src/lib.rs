@@ -20,11 +20,3 @@ mod sample;
 pub use render::junit::{Case, Outcome, Suite, junit};
 pub use render::report::Report;
 pub use render::{chart, cluster, report, timeline};
-pub use zipnet_properties::{self as properties, remembered};
-pub use zipnet_reports_format::{
-    Build, Caveat, Checkpoint, Class, ClusterResult, Counts, Exit, FailedCheck, FailedRun, Failure, Finding,
-    Hunt, Item, Items, Line, LineError, Measured, Mode, NOTHING_LEFT_BEHIND, Plan, PreviousRelease, Related,
-    RunResult, ScenarioResult, Scope, Seconds, SecondsError, Seen, Step, StepOutcome, SweepResult, Trend,
-    Unchecked, Upgraded, Verdict, audit_log, baseline, broadcast, coverage, delivery, input, mutation,
-    run::idle, trace, words,
-};

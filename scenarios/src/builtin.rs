@@ -3,10 +3,10 @@
 use core::fmt;
 use std::path::{Path, PathBuf};
 
-pub use crate::builtin_path::name_in;
-use crate::builtin_path::{self, PREFIX};
-use crate::diagnostic::nearest;
-use crate::folder::FOLDERS;
+pub use zipnet_scenarios_format::builtin_path::name_in;
+use zipnet_scenarios_format::builtin_path::{self, PREFIX};
+use zipnet_scenarios_format::diagnostic::nearest;
+use zipnet_scenarios_format::folder::FOLDERS;
 
 /// The most names that an error suggests.
 const SUGGESTIONS_MAX: usize = 10;
@@ -122,7 +122,8 @@ mod tests {
     #[test]
     fn every_file_of_every_suite_is_embedded() {
         for suite in FOLDERS {
-            let files = crate::list(&Path::new(env!("CARGO_MANIFEST_DIR")).join(suite)).unwrap();
+            let files =
+                zipnet_scenarios_format::list(&Path::new(env!("CARGO_MANIFEST_DIR")).join(suite)).unwrap();
             let texts: Vec<_> = files.iter().map(|file| std::fs::read_to_string(file).unwrap()).collect();
             assert!(!texts.is_empty());
             assert!(find(suite).unwrap().iter().map(|builtin| builtin.text).eq(&texts), "{suite}");

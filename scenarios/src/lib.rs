@@ -4,5 +4,3 @@
 //! depend on `zipnet-scenarios-format`.
 
 pub mod builtin;
-
-pub use zipnet_scenarios_format::*;

@@ -1,6 +1,6 @@
 //! Tests of the diagnostics for invalid scenario files: position, expected value and suggestion.
 
-use zipnet_scenarios::{Kind, read};
+use zipnet_scenarios_format::{Kind, read};
 
 /// A small valid scenario.
 const GOOD: &str = r#"schema = 1

@@ -1,6 +1,6 @@
 //! Tests that a fault, deviation or selector is refused exactly if it cannot take effect.
 
-use zipnet_scenarios::{Kind, read, read_recorded};
+use zipnet_scenarios_format::{Kind, read, read_recorded};
 
 /// A scenario with these additions to its topology, these actions in its second step, and these tables.
 fn scenario(topology: &str, acts: &[&str], tables: &str) -> String {

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
-use zipnet_scenarios::scenario::Expectation;
-use zipnet_scenarios::words::{Guard, Property, Word as _};
-use zipnet_scenarios::{Scenario, list, read, schema, verbs};
+use zipnet_scenarios_format::scenario::Expectation;
+use zipnet_scenarios_format::words::{Guard, Property, Word as _};
+use zipnet_scenarios_format::{Scenario, list, read, schema, verbs};
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -31,7 +31,7 @@ fn load(path: &Path) -> Scenario {
 }
 
 fn all() -> Vec<PathBuf> {
-    zipnet_scenarios::folder::FOLDERS.into_iter().flat_map(folder).collect()
+    zipnet_scenarios_format::folder::FOLDERS.into_iter().flat_map(folder).collect()
 }
 
 /// A deterministic source of draws.
@@ -256,7 +256,7 @@ proptest! {
         match read("damaged", &damaged) {
             Ok(scenario) => {
                 let text = scenario.resolve(&mut draws()).to_toml();
-                prop_assert!(zipnet_scenarios::read_recorded("again", &text).is_ok(), "{}", text);
+                prop_assert!(zipnet_scenarios_format::read_recorded("again", &text).is_ok(), "{}", text);
             }
             Err(diagnostics) => {
                 prop_assert!(!diagnostics.is_empty());

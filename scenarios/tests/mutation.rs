@@ -1,8 +1,8 @@
 //! Which mutants a scenario has, and what each of them changes.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use zipnet_scenarios::Scenario;
-use zipnet_scenarios::mutation::mutants;
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::mutation::mutants;
 
 const HEAD: &str = "schema = 1\ntitle = 't'\nprose = 'p'\n\
                     [topology]\nservers = 4\naggregators = 1\nclients = 3\ndown = 'server-4'\n";
@@ -15,7 +15,7 @@ fn text(steps: &str) -> String {
 }
 
 fn listed(steps: &str) -> Vec<String> {
-    let scenario = zipnet_scenarios::read("", &text(steps)).unwrap();
+    let scenario = zipnet_scenarios_format::read("", &text(steps)).unwrap();
     let all = mutants(&scenario).into_iter();
     all.map(|mutant| format!("{}: {}", scenario.steps[mutant.step].id, mutant.describe(&scenario))).collect()
 }
@@ -24,7 +24,7 @@ fn listed(steps: &str) -> Vec<String> {
 fn mutant(steps: &str, description: &str) -> Result<Scenario, String> {
     let number = listed(steps).iter().position(|it| it == description).unwrap() + 1;
     let text = format!("{}[mutant]\nnumber = {number}\n", text(steps));
-    zipnet_scenarios::read("", &text).map_err(|errors| errors[0].to_string())
+    zipnet_scenarios_format::read("", &text).map_err(|errors| errors[0].to_string())
 }
 
 const ROLLOUT: &str = "
@@ -87,7 +87,7 @@ fn an_exchange_keeps_a_loop_together() {
 
 #[test]
 fn a_skipped_step_keeps_its_id_and_the_lines_of_the_others() {
-    let original = zipnet_scenarios::read("", &text(ROLLOUT)).unwrap();
+    let original = zipnet_scenarios_format::read("", &text(ROLLOUT)).unwrap();
     let skipped = mutant(ROLLOUT, "c: skipped").unwrap();
     assert_eq!(skipped.steps[2].acts[0].verb.to_string(), r#"wait for="1ms""#);
     assert_eq!(skipped.steps[2].untils, []);
@@ -97,6 +97,6 @@ fn a_skipped_step_keeps_its_id_and_the_lines_of_the_others() {
 #[test]
 fn a_mutant_that_does_not_exist_is_refused() {
     let errors =
-        zipnet_scenarios::read("", &format!("{}[mutant]\nnumber = 12\n", text(ROLLOUT))).unwrap_err();
+        zipnet_scenarios_format::read("", &format!("{}[mutant]\nnumber = 12\n", text(ROLLOUT))).unwrap_err();
     assert_eq!(errors[0].expected, "one of the 11 mutants of this scenario, counted from 1");
 }

@@ -1,8 +1,8 @@
 //! Tests how the recommended settings combine with a scenario's own.
 
-use zipnet_scenarios::node::Role;
-use zipnet_scenarios::value::Span;
-use zipnet_scenarios::{Diagnostic, Kind, Scenario, read};
+use zipnet_scenarios_format::node::Role;
+use zipnet_scenarios_format::value::Span;
+use zipnet_scenarios_format::{Diagnostic, Kind, Scenario, read};
 
 fn scenario(topology: &str, keys: &str) -> Result<Scenario, Vec<Diagnostic>> {
     let text = format!(

@@ -23,16 +23,16 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Report, RequestId};
 use zipnet_core::types::id::{Role, UniqueId};
 use zipnet_core::types::time::Time;
-use zipnet_node::config::{Build, Config};
-use zipnet_node::event::Event;
+use zipnet_link::config::{Build, Config};
+use zipnet_link::event::Event;
 use zipnet_node::node;
 use zipnet_node::world::Address;
-use zipnet_reports::properties::{Seen, Subject, Watch};
-use zipnet_reports::remembered::Remembering;
-use zipnet_sim::chain::{Kind, Log, NodeIndex, Recorder};
-use zipnet_sim::network::{Delivery, NetworkConfig, Observer};
-use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::{Simulation, Sink, simulate};
+use zipnet_properties::remembered::Remembering;
+use zipnet_properties::{Seen, Subject, Watch};
+use zipnet_sim_world::chain::{Kind, Log, NodeIndex, Recorder};
+use zipnet_sim_world::network::{Delivery, NetworkConfig, Observer};
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::{Simulation, Sink, simulate};
 
 const SERVERS: usize = 3;
 const CLIENTS: usize = 24;
@@ -222,8 +222,8 @@ async fn run_cluster(
         let build = Build { params: RoundParams::DEFAULT, wire_version: 1, machine_version: 1 };
         let (config, _) = Config::from_env(role, &env, build).expect("the variables are right");
         let mut host = simulation.host(&name, address, peer);
-        lock(subjects).insert(host.index(), Subject { node: place, name, peer, role, liar: false });
-        let (handle, controls) = node::control();
+        lock(subjects).insert(host.index(), Subject { node: place, name, peer, role, is_byzantine: false });
+        let (handle, controls) = zipnet_link::control::control();
         let checks = Remembering;
         drop(host.start(move |world| node::run(world, checks, config, controls)));
         hosts.push(host);
@@ -265,7 +265,7 @@ fn carry(nodes: usize, carried: &[Carried]) {
                 // Every node has to listen before the first message.
                 SimRuntime::sleep(Duration::from_millis(10)).await;
                 for one in own {
-                    let now = zipnet_sim::runtime::now();
+                    let now = zipnet_sim_world::runtime::now();
                     if one.at > now {
                         SimRuntime::sleep(one.at.since(now)).await;
                     }

@@ -1,8 +1,8 @@
 //! The command line, with the data that is embedded in this build.
 
+use zipnet_reports_format::Exit;
 use zipnet_scenarios::builtin;
-pub use zipnet_sim_cli::add_previous;
-use zipnet_sim_cli::{Embedded, Exit};
+use zipnet_sim_cli::Embedded;
 
 static EMBEDDED: Embedded = Embedded {
     commit: env!("BUILD_COMMIT"),

@@ -10,8 +10,3 @@
 #![forbid(unsafe_code)]
 
 pub mod cli;
-
-pub use zipnet_sim_engine::{generate, strike};
-pub use zipnet_sim_node::defect;
-pub use zipnet_sim_simulated as simulated;
-pub use zipnet_sim_world::{self as world, chain, chance, disk, network, processor, random, runtime, watch};

@@ -6,8 +6,8 @@ use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 
-use zipnet_reports::trace::{Header, Trace, Writer};
-use zipnet_reports::{Line, RunResult, Verdict};
+use zipnet_reports_format::trace::{Header, Trace, Writer};
+use zipnet_reports_format::{Line, RunResult, Verdict};
 
 use crate::folder::{CHAIN, COLD_START, Folder, HEALTHY};
 use crate::support::{Said, has, has_all, is_full_search, root, shipped_text, without_progress};

@@ -15,9 +15,9 @@ use zipnet_node::consensus::{
     Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, OnEvent, Source, Types,
 };
 use zipnet_node::world::Address;
-use zipnet_sim::disk::Crash;
-use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::{Host, SimWorld, Simulation};
+use zipnet_sim_world::disk::Crash;
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::{Host, SimWorld, Simulation};
 
 use crate::world::run;
 

@@ -1,7 +1,7 @@
 //! A run records which of its actions, loops, checks and expectations had no effect, and why.
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
-use zipnet_scenarios::words::{Leftover, Word as _};
+use zipnet_scenarios_format::words::{Leftover, Word as _};
 
 use crate::support::{Said, json_runs, scratch, simulator};
 

@@ -3,7 +3,7 @@
 
 use std::fs;
 
-use zipnet_scenarios::scenario::Schema;
+use zipnet_scenarios_format::scenario::Schema;
 
 use crate::folder::Folder;
 use crate::support::{
@@ -350,7 +350,7 @@ fn a_damaged_disk_needs_a_step_that_wipes_it() {
 
 #[test]
 fn every_runbook_is_a_procedure_of_schema_2() {
-    for path in zipnet_scenarios::list(&shipped("runbooks")).unwrap() {
+    for path in zipnet_scenarios_format::list(&shipped("runbooks")).unwrap() {
         let scenario = read_scenario(&path);
         assert_eq!(scenario.schema, Schema::Two, "{}", path.display());
         assert_eq!(scenario.end.mechanism, None, "{}", path.display());

@@ -14,7 +14,7 @@ use crate::support::{Said, has, json_lines, json_runs, on_terminal, shipped};
 #[test]
 fn builtin_scenarios_are_selected_by_suite_or_name() {
     let here = Folder::temporary();
-    let count = |suite: &str| zipnet_scenarios::list(&shipped(suite)).unwrap().len();
+    let count = |suite: &str| zipnet_scenarios_format::list(&shipped(suite)).unwrap().len();
     for (arguments, expected) in [
         ("list --builtin", count("runbooks")),
         ("check --builtin misuse --builtin canaries", count("misuse") + count("canaries")),

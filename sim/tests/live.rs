@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use zipnet_reports::{Failure, RunResult, Verdict};
+use zipnet_reports_format::{Failure, RunResult, Verdict};
 
 use crate::folder::Folder;
 use crate::support::{Said, has, has_all, simulator};

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use zipnet_sim::defect::markers;
+use zipnet_sim_node::defect::markers;
 
 /// The names and paths of the workspace's executables and libraries. This uses the same build as the tests, so nothing
 /// is compiled again.

@@ -12,8 +12,8 @@ use zipnet_facts::variable::{
     ADVERTISE, ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, LISTEN, METRICS, SECRET,
     SECRET_FILE, STATE_DIR,
 };
-use zipnet_node::descriptor::Descriptor;
-use zipnet_scenarios::node::Role;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::{Cast, Hint, NodeId};
 use zipnet_sim_engine::site::round_params;
 use zipnet_sim_world::random::Random;
@@ -96,7 +96,7 @@ fn cast(topology: &str, keys: &str) -> Cast {
         "schema = 2\ntitle = 't'\nprose = 'p'\nstep = [{{ id = 'a', say = 's', until.leader = {{}} }}]\n\
          [topology]\n{topology}\n{keys}"
     );
-    let scenario = zipnet_scenarios::read("", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
+    let scenario = zipnet_scenarios_format::read("", &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]));
     Cast::new(&scenario, Random::new(1))
 }
 

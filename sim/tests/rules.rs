@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use zipnet_reports::properties;
-use zipnet_sim::defect::markers;
+use zipnet_properties as properties;
+use zipnet_sim_node::defect::markers;
 
 use crate::support::root;
 

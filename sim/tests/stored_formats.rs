@@ -6,7 +6,7 @@ use std::path::Path;
 
 use flate2::read::GzDecoder;
 use serde_json::Value;
-use zipnet_reports::trace::{Trace, Writer};
+use zipnet_reports_format::trace::{Trace, Writer};
 
 use crate::folder::Folder;
 use crate::support::{Said, has, has_all, json_lines, json_runs, root};
@@ -177,7 +177,7 @@ fn baselines_with_titles_and_with_activity_read_back() {
     ]
     .map(|name| fixtures(".").read(name))
     {
-        assert_eq!(zipnet_reports::baseline::Baselines::read(&text).unwrap().to_text(), text);
+        assert_eq!(zipnet_reports_format::baseline::Baselines::read(&text).unwrap().to_text(), text);
     }
 }
 
@@ -196,7 +196,8 @@ fn result_lines_are_merged_to_the_same_totals() {
         assert_contains(&json_lines(&merged).into(), &expected.into(), "merged");
 
         for line in read("shard-1.jsonl").lines().filter(|line| line.starts_with(r#"{"kind":"run""#)) {
-            let rewritten = zipnet_reports::RunResult::from_line(&format!("{line}\n")).unwrap().to_line();
+            let rewritten =
+                zipnet_reports_format::RunResult::from_line(&format!("{line}\n")).unwrap().to_line();
             assert_contains(&json_lines(&rewritten).into(), &json_lines(line).into(), "run");
         }
     }
@@ -214,7 +215,7 @@ fn former_prefixes_are_merged_but_not_run() {
 /// The lines of the results in a folder, after they were read and written again without a loss.
 fn rewritten(folder: &str) -> Value {
     let text = fixtures(folder).read("results.jsonl");
-    let rewrite = |line| zipnet_reports::Line::read(line).expect("a stored line reads").to_text();
+    let rewrite = |line| zipnet_reports_format::Line::read(line).expect("a stored line reads").to_text();
     let lines = Value::from(json_lines(&String::from_iter(text.lines().map(rewrite))));
     assert_contains(&lines, &json_lines(&text).into(), "lines");
     lines

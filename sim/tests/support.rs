@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use serde_json::Value;
-use zipnet_scenarios::Scenario;
+use zipnet_scenarios_format::Scenario;
 
 /// The simulator's binary.
 pub(crate) const SIM: &str = env!("CARGO_BIN_EXE_zipnet-sim");
@@ -28,7 +28,8 @@ pub(crate) fn shipped_text(name: &str) -> String {
 
 pub(crate) fn read_scenario(path: &Path) -> Scenario {
     let text = fs::read_to_string(path).unwrap();
-    zipnet_scenarios::read(&path.display().to_string(), &text).unwrap_or_else(|wrong| panic!("{}", wrong[0]))
+    zipnet_scenarios_format::read(&path.display().to_string(), &text)
+        .unwrap_or_else(|wrong| panic!("{}", wrong[0]))
 }
 
 /// Creates a folder below cargo's temporary one. Existing files are kept.

@@ -19,10 +19,10 @@ use std::time::Duration;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::PeerId;
 use zipnet_node::world::Address;
-use zipnet_sim::chain::{Log, Recorder};
-use zipnet_sim::network::NetworkConfig;
-use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::{Host, Simulation, simulate};
+use zipnet_sim_world::chain::{Log, Recorder};
+use zipnet_sim_world::network::NetworkConfig;
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::{Host, Simulation, simulate};
 
 /// A run that keeps no event log.
 pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, body: impl FnOnce(Simulation) -> F) -> T {

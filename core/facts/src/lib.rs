@@ -24,7 +24,6 @@ pub mod pasted;
 pub mod refusal;
 #[cfg(test)]
 mod schema;
-#[doc(hidden)]
 pub mod shell;
 pub mod untrusted;
 pub mod variable;

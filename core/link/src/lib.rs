@@ -29,15 +29,3 @@ pub mod host;
 mod sample;
 pub mod state_files;
 pub mod status;
-
-// Released paths, which programs may still use.
-#[doc(hidden)]
-pub use self::{
-    committee::{consensus, founding, members},
-    config::{descriptor, tuning},
-    connection::{admit, attestation, frame, gossip, limits, rate_limit, transport},
-    drivers::{client, machine, reader, runner},
-    endpoint::driver,
-    state_files::{remembered, succession},
-    status::own_rounds,
-};

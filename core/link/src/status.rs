@@ -46,8 +46,6 @@ use zipnet_core::signatures::attestation::{Clearance, Rejection};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::fact::Name;
 
-#[doc(hidden)]
-pub use self::Diagnostic as Matter;
 pub use self::aggregator::AggregatorView;
 use self::anonymity::anonymity;
 pub(crate) use self::cause::diagnose;
@@ -115,7 +113,7 @@ pub struct Status {
     /// Whether this node has seen a recent round, and finds no stall cause. For a client, that round's confirmed record
     /// must list it.
     pub ready: bool,
-    /// Why the node is not ready. The names are [`Cause::ALL_NAMES`].
+    /// Why the node is not ready. The names are [`Cause::NAMES`].
     pub causes: Vec<Diagnostic>,
     /// What an operator should know although rounds may finish.
     pub notes: Vec<Diagnostic>,

@@ -34,14 +34,15 @@ use zipnet_core::wire::message::{
     Bundle, Envelope, Header, HeaderSignature, LiveHeader, Message, Previous, RosterServer,
 };
 use zipnet_core::wire::registry::ClientRegistry;
-use zipnet_link::config::ProxySettings;
-use zipnet_node::admit::{Own, Present};
-use zipnet_node::attestation::Attestation;
-use zipnet_node::config::{AggregatorPart, Build, Config, Derivations, Format, Part, Wanted};
-use zipnet_node::event::{Event, Observer};
-use zipnet_node::frame::Frame;
-use zipnet_node::node::{control, run};
-use zipnet_node::tuning::Tuning;
+use zipnet_link::config::tuning::Tuning;
+use zipnet_link::config::{AggregatorPart, Build, Config, Derivations, Format, Part, ProxySettings, Wanted};
+use zipnet_link::connection::admit::{Own, Present};
+use zipnet_link::connection::attestation::Attestation;
+use zipnet_link::connection::frame::Frame;
+use zipnet_link::control::control;
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer;
+use zipnet_node::node::run;
 use zipnet_node::world::{self, Address, Channel, Connection, Link, LinkError, World};
 
 use self::memory::Folder;
@@ -59,7 +60,7 @@ fn main() {
     }
     let counts = if named.is_empty() { vec![1000, 4000] } else { named };
     for clients in counts {
-        let most = zipnet_node::slots::STRANGERS_MAX as usize;
+        let most = zipnet_link::connection::limits::STRANGERS_MAX as usize;
         assert!(clients <= most, "at most {most} clients can connect before they are registered");
 
         let took = measure(clients, ROUNDS);
@@ -121,7 +122,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         state_dir: None,
         audit_log: None,
         announce_interval: Duration::from_secs(60),
-        strangers_max: zipnet_node::slots::STRANGERS_MAX,
+        strangers_max: zipnet_link::connection::limits::STRANGERS_MAX,
         allowed_clients: None,
         allowed_clients_file: None,
         pending_clients: [].into(),

@@ -19,27 +19,29 @@ use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::step::Step;
 use zipnet_core::types::id::{Epoch, PeerId, Role};
 use zipnet_core::types::time::Time;
-use zipnet_link::connection::frame::Shortage;
+use zipnet_link::config::{AggregatorPart, Config};
+use zipnet_link::connection::admit::ConnectionId;
+use zipnet_link::connection::admit::evidence::Question;
+use zipnet_link::connection::frame::{Frame, Refusal, Shortage};
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
+use zipnet_link::event::Event;
 use zipnet_link::host::{Conn, Host};
+use zipnet_link::status::{
+    AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat,
+};
 
 use self::history::{History, TaskResult};
-use crate::admit::ConnectionId;
-use crate::admit::evidence::Question;
-use crate::config::{AggregatorPart, Config};
-use crate::event::{Event, Observer};
-use crate::frame::{Frame, Refusal};
+use crate::event::Observer;
 use crate::gossip::Gossip;
 use crate::host::{Node, NodeHost};
 use crate::services::downloads::Request;
-use crate::services::quotes::Forwarding;
+use crate::services::quotes::{self, Forwarding};
 use crate::services::shortage::Announced;
 use crate::services::survey::{self, Survey};
-use crate::status::{AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat};
-use crate::{services::quotes, services::witness};
+use crate::services::witness;
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,

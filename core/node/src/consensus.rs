@@ -30,11 +30,10 @@ pub mod types;
 pub mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_channel::mpsc;
@@ -46,11 +45,10 @@ use zipnet_core::checks::Checks;
 use zipnet_core::crypto::random::Random;
 use zipnet_core::types::id::RaftId;
 pub use zipnet_link::committee::consensus::{Event, Fault};
+use zipnet_link::config::tuning::{Tuning, count};
 use zipnet_link::control::Exit;
 use zipnet_link::host::lock;
 
-#[doc(hidden)]
-pub use self::AcceptedSenders as Believed;
 use self::database::Database;
 pub use self::machine::{
     CorruptSnapshot, FILE as MACHINE_FILE, Machine, MachineStore, SnapshotBuilder, Source,
@@ -59,11 +57,8 @@ pub use self::network::Transport;
 use self::network::{Handler, Network, Raft, Rpc};
 pub use self::storage::{FILE as LOG_FILE, LogStore};
 pub use self::types::{Command, Members, NodeId, Types};
-#[doc(hidden)]
-pub use self::validation as guard;
 pub use self::validation::{AcceptedSenders, Refusal};
 use crate::integrity;
-use crate::tuning::{Tuning, count};
 use crate::world::World;
 
 /// How long sending and installing a snapshot may take.

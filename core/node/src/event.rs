@@ -1,7 +1,7 @@
-//! A node's events, and the [`Observer`] trait through which production and the simulator receive them.
+//! The [`Observer`] trait, through which production and the simulator receive a node's events.
 
 use zipnet_core::step::Step;
-pub use zipnet_link::event::*;
+use zipnet_link::event::Event;
 
 use crate::world::World;
 

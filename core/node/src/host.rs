@@ -4,9 +4,10 @@ use zipnet_core::checks::Checks;
 use zipnet_core::step::Step;
 use zipnet_core::types::time::Time;
 use zipnet_link::endpoint::Endpoint;
+use zipnet_link::event::Event;
 use zipnet_link::host::Host;
 
-use crate::event::{Event, Observer};
+use crate::event::Observer;
 use crate::world::SmallFiles;
 
 /// A world, together with the protocol checks that are enforced in it.

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::wire::{self, abridged, compact};
-
 use zipnet_link::connection::download::Chunk;
+use zipnet_link::connection::frame::Frame;
 
 use crate::consensus::codec;
-use crate::frame::Frame;
 use crate::world::Channel;
 
 /// The kind of all datagrams.

@@ -2,7 +2,7 @@
 //!
 //! This crate adds the drivers of servers, aggregators and relays to [`zipnet_link`], with what they need: consensus,
 //! durable state and gossip. It has no runtime, socket, file or clock of its own; a [`World`](world::World) supplies
-//! them. The link layer's modules are re-exported.
+//! them.
 //!
 //! Start at [`node::run`] and [`world`].
 //!
@@ -33,22 +33,3 @@ mod sample;
 pub mod server;
 mod services;
 pub mod world;
-
-pub use zipnet_link::config::{self, descriptor, tuning};
-pub use zipnet_link::connection::{admit, attestation, frame};
-pub use zipnet_link::state_files::{remembered, succession};
-pub use zipnet_link::status;
-
-// Released paths, which programs may still use.
-#[doc(hidden)]
-pub use self::server::{accepted_senders as believed, founding, kept, members, migration, plan};
-
-/// [`zipnet_link::connection::rate_limit`] under its earlier names.
-pub mod allowance {
-    pub use zipnet_link::connection::rate_limit::{Rate, RateLimiter as Allowances, RequestKind as Deed};
-}
-
-/// [`zipnet_link::connection::limits`] under its earlier names.
-pub mod slots {
-    pub use zipnet_link::connection::limits::{ConnectionLimits as Slots, PendingHandshakes as Door, *};
-}

@@ -12,9 +12,9 @@ use zipnet_core::machine::Report;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::broadcast::Damage;
+use zipnet_link::event::{Decoding, Event, Holds};
 
 use crate::consensus;
-use crate::event::{Decoding, Event, Holds};
 
 /// A metric's Prometheus type and unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -645,8 +645,6 @@ fn escaped(value: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use zipnet_link::connection::limits::TurnedAway;
-    use zipnet_link::status::{HistoryStatus, RoundRange};
 
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::crypto::tree::Tree;
@@ -657,12 +655,13 @@ mod tests {
     use zipnet_core::types::refused::Refused;
     use zipnet_core::wire::broadcast::{Status, Verdict};
     use zipnet_core::wire::message::{ClientSet, Header, Previous, Record, RosterServer, Turnout};
+    use zipnet_link::connection::admit::evidence::Flaw;
+    use zipnet_link::connection::frame::Refusal;
+    use zipnet_link::connection::limits::TurnedAway;
+    use zipnet_link::status::{Cause, HistoryStatus, RoundRange};
 
     use super::*;
-    use crate::admit::evidence::Flaw;
-    use crate::frame::Refusal;
     use crate::sample::peer;
-    use crate::status::Cause;
 
     const SECOND: u64 = 1_000_000_000;
 

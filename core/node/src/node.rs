@@ -1,13 +1,12 @@
 //! Runs a node with the driver of its role. The binaries and the simulator both call [`run`].
 
 use zipnet_core::checks::Checks;
-pub use zipnet_link::control::{
-    Controls, Distribution, Exit, Fate, Handle, Made, NoTransfer, NotTaken, Receipt, Settled, control,
-};
-use zipnet_link::{drivers::client, drivers::reader};
+use zipnet_link::config::{Config, Part};
+use zipnet_link::control::{Controls, Exit};
+use zipnet_link::drivers::{client, reader};
+use zipnet_link::event::Event;
 
-use crate::config::{Config, Part};
-use crate::event::{Event, Observer};
+use crate::event::Observer;
 use crate::host::NodeHost;
 pub use crate::server::identity::other_peer;
 use crate::{aggregator, consensus, relay, server};

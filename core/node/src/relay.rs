@@ -13,25 +13,25 @@ use zipnet_core::step::Step;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::relay::RelayMessage;
+use zipnet_link::config::{AggregatorPart, Config};
+use zipnet_link::connection::admit::ConnectionId;
+use zipnet_link::connection::admit::evidence::Question;
 use zipnet_link::connection::download::Chunk;
+use zipnet_link::connection::frame::{Frame, Refusal};
 use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, Mailbox, RESEND, Startup};
 use zipnet_link::host::{Conn, Host};
+use zipnet_link::status::{NodeView, RecordView, RelayView};
 
-use crate::admit::ConnectionId;
-use crate::admit::evidence::Question;
-use crate::config::{AggregatorPart, Config};
 use crate::event::Observer;
-use crate::frame::{Frame, Refusal};
 use crate::host::{Node, NodeHost};
 use crate::services::downloads::{self, Downloads, Request};
 use crate::services::quotes::{self, Forwarding};
 use crate::services::shortage::Announced;
 use crate::services::survey;
-use crate::status::{NodeView, RecordView, RelayView};
 
 pub(crate) async fn run<W: Observer, C: Checks>(
     host: &NodeHost<W, C>,

@@ -16,13 +16,13 @@ use zipnet_core::signatures::attestation::{BootKey, Prover};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, RaftId, Role, StoreId, UNIVERSE, UniqueId};
 use zipnet_core::types::time::Time;
-use zipnet_node::admit::duplicates::before;
-use zipnet_node::admit::{Own, Present};
+use zipnet_link::connection::admit::duplicates::before;
+use zipnet_link::connection::admit::{Own, Present};
+use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::consensus::codec::{Ballot, Frame as Message, Reply, Request, encode_frame};
 use zipnet_node::consensus::types::{
     self, Entry, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::gossip::{Effect, Gossip, Input};
 use zipnet_node::server::founding::Former;

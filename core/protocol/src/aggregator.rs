@@ -19,8 +19,6 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-#[doc(hidden)]
-pub use self::TrustedServers as Believed;
 use self::absences::Absences;
 use self::allow_list::AllowList;
 use self::countersignatures::Forwarder;
@@ -39,8 +37,6 @@ use crate::layout::params::RoundParams;
 use crate::machine::own_bundle::OwnBundle;
 use crate::machine::retry::Retry;
 use crate::machine::{Deadline, Done, Effect, Handled, Input, Outbox, Report};
-#[doc(hidden)]
-pub use crate::relay;
 use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::{Attributed, Verified};
 use crate::signatures::signing::Invalid;

@@ -102,15 +102,6 @@ pub struct Config {
     pub key_age_max: Duration,
 }
 
-impl Config {
-    /// An eighth of `rekey_after`, but at most 15 s. The client does not use it.
-    #[deprecated = "a client keeps its round key until a header lists the next one"]
-    #[must_use]
-    pub fn rekey_lead(&self) -> Duration {
-        self.rekey_after.checked_div(8).unwrap_or_default().min(Duration::from_secs(15))
-    }
-}
-
 /// An input to a [`Client`]. Inputs contain the published messages, so production must not record them.
 #[derive(Clone)]
 #[expect(clippy::large_enum_variant, reason = "an input lives for one call")]

@@ -45,21 +45,3 @@ pub mod signatures;
 pub mod step;
 pub mod types;
 pub mod wire;
-
-// Released paths, which programs may still use.
-#[doc(hidden)]
-pub use self::{
-    committee::parts,
-    crypto::{digest, key, pad, random, tree},
-    layout::{coded, fold, params, partial, seal, slot},
-    signatures::{
-        attestation, checkpoint, countersign, delegation, descriptor, evidence, inclusion, signed, signing,
-    },
-    types::{bitmap, id, refused, time},
-    wire::{broadcast, compact, message, registry, series},
-};
-#[doc(hidden)]
-pub mod instance {
-    pub use crate::layout::params::machine_signature;
-    pub use crate::types::instance::*;
-}

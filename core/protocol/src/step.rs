@@ -9,7 +9,7 @@ use crate::signatures::descriptor::Pins;
 use crate::types::id::{Digest, LogId, PeerId, Round};
 use crate::types::time::Time;
 use crate::wire::registry::ClientRegistry;
-use crate::{aggregator, client, reader, server};
+use crate::{aggregator, client, reader, relay, server};
 
 /// One operation on a machine.
 #[derive(Clone, Copy, Debug)]
@@ -19,7 +19,7 @@ pub enum Step<'a> {
     /// An aggregator starts with this configuration.
     Aggregator(&'a aggregator::Config),
     /// A relay starts with this configuration.
-    Relay(&'a aggregator::relay::Config),
+    Relay(&'a relay::Config),
     /// A client starts with this configuration.
     Client(&'a client::Config),
     /// A reader starts with this configuration.

@@ -10,8 +10,8 @@ use zipnet_core::crypto::tree::Tree;
 use zipnet_core::signatures::attestation::{BootKey, Evidence, Prover};
 use zipnet_core::types::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
 use zipnet_core::types::time::Time;
-use zipnet_node::admit::{Own, Present, judge_hello};
-use zipnet_node::frame::{Farewell, Frame, Refusal};
+use zipnet_link::connection::admit::{Own, Present, judge_hello};
+use zipnet_link::connection::frame::{Farewell, Frame, Refusal};
 use zipnet_node::gossip::book::{DIGEST_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source};
 use zipnet_node::world::Address;
 
@@ -115,7 +115,7 @@ pub(crate) fn frame_seeds() -> Vec<(String, Vec<u8>)> {
                 signature: Signature::default(),
             },
         ),
-        ("vitals", Frame::Vitals(zipnet_node::frame::Vitals::new("0.1.0+8f9bb1c", 90, Some(7)))),
+        ("vitals", Frame::Vitals(zipnet_link::connection::frame::Vitals::new("0.1.0+8f9bb1c", 90, Some(7)))),
         ("reach-nobody", Frame::Reach { servers: BTreeSet::new() }),
     ];
     let frames = frames.into_iter().map(|(name, frame)| (name.to_owned(), frame.encode()));

@@ -3,8 +3,8 @@
 use bytes::{Bytes, BytesMut};
 use tokio_util::codec::{Decoder as _, Encoder as _};
 use zipnet_node::world::Channel;
-use zipnet_world::network::framing::{Deframer, Malformed, channel_byte, channel_of, header};
-use zipnet_world::network::packets::{PACKET_LEN_MAX, codec};
+use zipnet_transport::network::framing::{Deframer, Malformed, channel_byte, channel_of, header};
+use zipnet_transport::network::packets::{PACKET_LEN_MAX, codec};
 
 use crate::Verdict;
 use crate::memory::bounded;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use zipnet_core::crypto::key::{CommitteeSecret, Stretch};
 use zipnet_core::types::id::Role;
-use zipnet_node::config::{
+use zipnet_link::config::{
     Build, Config, parse_address, parse_duration, parse_peer, parse_peer_address, read_files,
 };
-use zipnet_scenarios::{Diagnostic, read, read_recorded};
+use zipnet_scenarios_format::{Diagnostic, read, read_recorded};
 
 use crate::Verdict;
 use crate::memory::bounded_besides;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zipnet_facts::formats::{self, Format};
-use zipnet_node::config::Build;
+use zipnet_link::config::Build;
 
 const _: () = assert!(formats::MANIFEST.version == zipnet_tdx::manifest::FORMAT);
 

@@ -29,12 +29,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{PeerId, Role, Round};
-use zipnet_node::config::parse_peer;
-use zipnet_node::node::Handle;
+use zipnet_link::config::parse_peer;
+use zipnet_link::control::Handle;
+use zipnet_link::status::View;
 use zipnet_node::server::members::{NoRemoval, ServerState};
-use zipnet_node::status::View;
+use zipnet_transport::network::DEAD_AFTER;
 use zipnet_transport::socket::Socket;
-use zipnet_world::network::DEAD_AFTER;
 
 pub use self::publishing::{PENDING, Published};
 pub use self::started::Started;

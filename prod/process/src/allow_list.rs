@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
-use zipnet_node::config::{ClientList, parse_allowed_servers, parse_client_list, parse_peer_addresses};
+use zipnet_link::config::{ClientList, parse_allowed_servers, parse_client_list, parse_peer_addresses};
 use zipnet_transport::settings;
 
 use crate::observation::Observed;

@@ -19,8 +19,8 @@ use zipnet_facts::variable::{
     ROUND_PERIOD,
 };
 use zipnet_facts::{Account, Fact};
-use zipnet_node::config::{Config, Part, parameter_settings};
-use zipnet_node::node::Handle;
+use zipnet_link::config::{Config, Part, parameter_settings};
+use zipnet_link::control::Handle;
 use zipnet_reports_format::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
 
 /// The most entries that wait to be written.
@@ -312,7 +312,7 @@ mod tests {
 
     use zipnet_core::crypto::key::NodeSecret;
     use zipnet_core::types::id::Role;
-    use zipnet_node::node::control;
+    use zipnet_link::control::control;
     use zipnet_reports_format::audit_log;
 
     use super::*;

@@ -10,14 +10,9 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::duration::{Ambiguity, Invalid, parse_lenient};
 use zipnet_facts::variable::Holds;
 use zipnet_facts::{ExitCode, VARIABLES, Variable, pasted};
-use zipnet_node::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
+use zipnet_link::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
 
 use crate::terminal;
-#[doc(hidden)]
-pub use crate::terminal::{
-    cut_off, escape as tame, finish, is_cut_off, raw_to_stdout as print,
-    raw_to_stdout_async as print_patiently, to_stderr as say,
-};
 
 /// The end of the help text.
 fn after_help() -> String {
@@ -339,7 +334,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     if let Some(ambiguity) = Ambiguity::of(text) {
         return Err(format!("it is ambiguous: {}", ambiguity.advice()));
     }
-    let time = zipnet_node::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
+    let time = zipnet_link::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
     time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
 }
 
@@ -353,17 +348,6 @@ fn long_duration(text: &str) -> Result<Duration, String> {
         Err(Invalid::TooPrecise) => Err("the duration has too many decimal places".to_owned()),
         Err(Invalid::TooLong) => Err("the duration is too long".to_owned()),
     }
-}
-
-/// A flag with a list of peers, in any form that `ZIPNET_SERVERS` takes. Addresses are ignored.
-#[deprecated = "use `peer_list`, which accepts every list that a node accepts"]
-pub fn peers(name: &'static str) -> Arg {
-    let peer = |text: &str| {
-        zipnet_node::config::parse_peer_address(text.trim())
-            .map(|named| named.peer)
-            .map_err(|form| format!("write {form}"))
-    };
-    option(name, "PEERS").action(ArgAction::Append).value_delimiter(',').value_parser(peer)
 }
 
 /// A flag with a list of peers, parsed as a node parses its variables. Read it with [`listed`].

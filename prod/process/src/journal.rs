@@ -17,8 +17,8 @@ use serde::Serialize;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::{Account, Fact, Level};
-use zipnet_node::config::{Config, Format};
-use zipnet_node::node::Handle;
+use zipnet_link::config::{Config, Format};
+use zipnet_link::control::Handle;
 use zipnet_reports_format::audit_log::Header;
 use zipnet_world::world::random;
 

@@ -20,12 +20,12 @@ use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_node::config::parse_peer;
-use zipnet_node::event::Event;
+use zipnet_link::config::parse_peer;
+use zipnet_link::control::Handle;
+use zipnet_link::event::Event;
+use zipnet_link::status::{Nodes, Status, View};
 use zipnet_node::metrics::Metrics;
-use zipnet_node::node::Handle;
 use zipnet_node::server::plan::{Plan, Step};
-use zipnet_node::status::{Nodes, Status, View};
 
 use crate::usage;
 

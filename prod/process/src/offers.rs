@@ -7,9 +7,9 @@ use std::time::Duration;
 use axum::Router;
 use axum::routing::get;
 use zipnet_core::types::id::Role;
+use zipnet_link::config::{Config, Part};
 use zipnet_link::connection::offer::{DESCRIPTION_LEN_MAX, FILE, Offer};
-use zipnet_node::config::{Config, Part};
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
 
 use crate::observation::{gone, json};
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use zipnet_core::wire::encode;
-use zipnet_node::node::Made;
+use zipnet_link::control::Made;
 
 /// How many bytes are written as hexadecimal digits at once.
 const STEP: usize = 32 << 10;

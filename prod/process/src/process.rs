@@ -13,33 +13,32 @@ use tokio::task::JoinHandle;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
+use zipnet_link::config::{Config, ConfigError, Part};
+use zipnet_link::control::{Controls, Exit, Handle};
+use zipnet_link::event::Event;
 use zipnet_link::host::is_disk_full;
-use zipnet_node::config::{Config, ConfigError, Part};
-use zipnet_node::event::Event;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::node::{self, Controls, Exit, Handle};
 use zipnet_node::world::{Address, Link};
+use zipnet_transport::attestation::Trust;
+use zipnet_transport::network::{FAREWELL, QuicLink, Unanswered};
 use zipnet_transport::shared_reading::Sharing;
-use zipnet_transport::{archive, platform};
-use zipnet_world::attestation::Trust;
+use zipnet_transport::{addresses, archive, environment, platform};
+use zipnet_world::derivation;
 use zipnet_world::disk::{Folder, KEPT};
 use zipnet_world::ground::{Ground, GroundError};
 use zipnet_world::migration::{MigrationError, Plan};
-use zipnet_world::network::{FAREWELL, QuicLink, Unanswered};
 use zipnet_world::world::{RealWorld, run as run_node};
-use zipnet_world::{addresses, derivation, environment};
 
 use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
-use crate::admin::Started;
-use crate::allow_list::{List, Source};
+use crate::admin::{self, Started};
+use crate::allow_list::{self, List, Source};
 use crate::journal::Journal;
 use crate::observation::{self, Observed};
-use crate::offers;
 use crate::refusals::Refusals;
 use crate::settings::Settings;
-use crate::{admin, allow_list, core_dumps, flags, terminal};
+use crate::{core_dumps, flags, offers, terminal};
 
 mod check;
 mod ports;
@@ -295,7 +294,7 @@ async fn serve(
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
     let migrated = migrate(&ground)?;
-    let (handle, mut controls) = node::control();
+    let (handle, mut controls) = zipnet_link::control::control();
     if let Some(archive) = archive::of_node(&ground.config, ground.folder.path()) {
         controls.archive_in(Arc::new(archive));
     }

@@ -9,8 +9,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_node::config::{list_lines, parse_peer_line, parse_peer_list};
-use zipnet_node::node::Handle;
+use zipnet_link::config::{list_lines, parse_peer_line, parse_peer_list};
+use zipnet_link::control::Handle;
 use zipnet_world::disk::Folder;
 
 /// The name of the file. Each line has a peer id of 64 hexadecimal digits, and `#` begins a comment.
@@ -208,7 +208,7 @@ mod tests {
     fn a_wrong_line_is_named_and_nothing_is_lost() {
         let scratch = tempfile::tempdir().unwrap();
         let folder = Folder::open(scratch.path()).unwrap();
-        let handle = zipnet_node::node::control().0;
+        let handle = zipnet_link::control::control().0;
         let refusals = Refusals::start(folder.clone(), handle.clone()).expect("there is no file yet");
         assert_eq!(refusals.change(&peer(1), true), Ok(true));
         assert_eq!(refusals.change(&peer(1), true), Ok(false), "it is there");

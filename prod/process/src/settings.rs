@@ -9,8 +9,8 @@ use clap::parser::ValueSource;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds, PROXY};
-use zipnet_node::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
-use zipnet_node::descriptor::ClientSettings;
+use zipnet_link::config::descriptor::ClientSettings;
+use zipnet_link::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
 pub use zipnet_transport::settings::Origin;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 

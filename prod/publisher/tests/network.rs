@@ -13,12 +13,12 @@ use zipnet::{
 use zipnet_core::layout::coded::Code;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Role, UniqueId};
-use zipnet_node::config::{Build, Config as NodeConfig};
-use zipnet_node::node::{self, Exit, Handle};
+use zipnet_link::config::{Build, Config as NodeConfig};
+use zipnet_link::control::{Exit, Handle};
 use zipnet_node::world::Link;
-use zipnet_world::attestation::Trust;
+use zipnet_transport::attestation::Trust;
+use zipnet_transport::network::FAREWELL;
 use zipnet_world::ground::Ground;
-use zipnet_world::network::FAREWELL;
 use zipnet_world::world::{RealWorld, run};
 
 mod archive;
@@ -79,7 +79,7 @@ impl Network {
         let Ground { config, folder, link, me, .. } =
             Ground::take(config, &BTreeMap::new(), Trust::intel()).unwrap();
         let peer = format!("{me}@{}", link.address());
-        let (handle, mut controls) = node::control();
+        let (handle, mut controls) = zipnet_link::control::control();
         if let Some(archive) = zipnet_transport::archive::of_node(&config, folder.path()) {
             controls.archive_in(Arc::new(archive));
         }

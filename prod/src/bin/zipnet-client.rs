@@ -1,9 +1,9 @@
-//! The command `zipnet-client`; see [`zipnet_prod::process`].
+//! The command `zipnet-client`; see [`zipnet_process::process`].
 
 use std::process::ExitCode;
 
 use zipnet_core::types::id::Role;
 
 fn main() -> ExitCode {
-    zipnet_prod::process::main(Role::Client)
+    zipnet_process::process::main(Role::Client)
 }

@@ -1,9 +1,9 @@
-//! The command `zipnet-server`; see [`zipnet_prod::process`].
+//! The command `zipnet-server`; see [`zipnet_process::process`].
 
 use std::process::ExitCode;
 
 use zipnet_core::types::id::Role;
 
 fn main() -> ExitCode {
-    zipnet_prod::process::main(Role::Server)
+    zipnet_process::process::main(Role::Server)
 }

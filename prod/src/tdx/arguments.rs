@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
+use zipnet_process::flags;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
-use zipnet_world::attestation::now;
+use zipnet_transport::attestation::now;
 
-use crate::{digits, flags};
+use crate::digits;
 
 /// `--at TIME`.
 pub(super) fn at_argument() -> Arg {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, Command};
 use serde_json::json;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::collateral::Validity;
 use zipnet_tdx::verifier::Verifier;
 
@@ -11,7 +12,6 @@ use super::arguments::{at_argument, file_argument, time};
 use super::input::read_collateral;
 use super::text::{line, span};
 use crate::error::{Context as _, Outcome};
-use crate::{flags, terminal};
 
 mod fetch;
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::measurement::ReportData;
 use zipnet_transport::platform::Platform;
 use zipnet_transport::platform::kernel::REPORTS;
@@ -15,7 +16,7 @@ use super::arguments::{file_argument, path};
 use super::quote_service;
 use super::text::line;
 use crate::error::{CliError, Context as _, Outcome};
-use crate::{files, flags, terminal};
+use crate::files;
 
 /// How long a test quote may take.
 const QUOTE_WITHIN: Duration = Duration::from_secs(30);

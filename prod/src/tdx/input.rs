@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 
 use clap::ArgMatches;
 use zipnet_facts::pasted;
+use zipnet_process::terminal;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, SignedManifest};
 use zipnet_tdx::quote::text;
 use zipnet_tdx::verifier::Verifier;
-use zipnet_world::attestation;
+use zipnet_transport::attestation;
 
 use super::arguments::time;
 use crate::error::{CliError, Context as _};
-use crate::{files, terminal};
+use crate::files;
 
 /// Leaves room for hex in UTF-16, and for an event log beside the quote in JSON.
 const FILE_BYTES_MAX: usize = 4 << 20;

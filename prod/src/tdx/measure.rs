@@ -2,13 +2,13 @@
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 
 use super::arguments::{file_argument, path};
 use super::input::read;
 use super::text::line;
 use crate::error::{Context as _, Outcome};
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("measure")

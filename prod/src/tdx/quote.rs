@@ -2,13 +2,13 @@
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::quote::Quote;
 
 use super::arguments::{file_argument, path};
 use super::input::{MALFORMED_QUOTE, read_quote};
 use super::text::line;
 use crate::error::{Context as _, Outcome};
-use crate::{flags, terminal};
 
 /// The bits of a trust domain's attributes that operators act on.
 const ATTRIBUTES: [(u32, &str); 4] =

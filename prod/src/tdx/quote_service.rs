@@ -1,10 +1,10 @@
 //! Finds Intel's quote service (`qgsd`) on a TDX host.
 
 use clap::{Arg, ArgMatches};
+use zipnet_process::flags;
 use zipnet_transport::platform::service::Service;
 
 use crate::error::CliError;
-use crate::flags;
 
 /// `--quote-service`, for commands that run on a host.
 pub(super) fn argument() -> Arg {

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
@@ -17,7 +18,6 @@ use super::arguments::{at_argument, file_argument, key_argument, time};
 use super::input::{read_all_collateral, read_manifest, read_quote};
 use super::text::{line, span};
 use crate::error::{CliError, Context as _, Outcome};
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("tcb-status")

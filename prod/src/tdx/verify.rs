@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_tdx::measurement::ReportData;
@@ -15,8 +16,8 @@ use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::arguments::{at_argument, file_argument, key_argument, path, time};
 use super::input::{read_all_collateral, read_manifest, read_quote};
+use crate::digits;
 use crate::error::Outcome;
-use crate::{digits, flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("verify")

@@ -11,15 +11,15 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use serde_json::json;
 use zipnet_facts::ExitCode;
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::is_test;
-use zipnet_node::descriptor::Descriptor;
-use zipnet_reports::Exit;
+use zipnet_process::{flags, terminal};
 use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
+use zipnet_reports_format::Exit;
 
 use self::inputs::Inputs;
 use super::descriptor;
 use crate::error::{CliError, Context as _, Outcome};
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     let file = |name: &'static str| flags::option(name, "FILE").value_parser(value_parser!(PathBuf));

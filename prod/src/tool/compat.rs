@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::formats::{MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
+use zipnet_process::about::About;
+use zipnet_process::terminal;
 
-use crate::about::About;
 use crate::error::Outcome;
-use crate::terminal;
 
 mod source;
 

@@ -23,13 +23,13 @@ use std::path::{Path, PathBuf};
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::{Descriptor, Unreadable, parse_statement};
-
-use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{files, terminal};
+use zipnet_link::config::descriptor::{Descriptor, Unreadable, parse_statement};
+use zipnet_process::terminal;
 
 pub(super) use self::create::with_defaults;
 pub(super) use self::sign::last_statement_path;
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
 pub(super) const FILE: &str = "descriptor.json";

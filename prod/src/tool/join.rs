@@ -34,7 +34,8 @@ use std::time::Duration;
 use clap::{Arg, ArgMatches, Command};
 use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::pasted;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_process::{core_dumps, flags, terminal};
 
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
@@ -53,7 +54,7 @@ use super::descriptor::show::announcement;
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{core_dumps, files, flags, terminal};
+use crate::files;
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";

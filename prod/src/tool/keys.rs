@@ -1,10 +1,10 @@
 //! `zipnet keys`: prints a random secret.
 
 use clap::Command;
+use zipnet_process::terminal;
 
 use super::secret::fresh_secret;
 use crate::error::Outcome;
-use crate::terminal;
 
 pub(super) fn command() -> Command {
     Command::new("keys").about("Print a new random secret of 64 hexadecimal digits")

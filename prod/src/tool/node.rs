@@ -9,10 +9,10 @@ use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zipnet_core::types::id::Role;
-use zipnet_world::addresses::instance_folder;
+use zipnet_process::admin;
+use zipnet_transport::addresses::instance_folder;
 
 use super::join;
-use crate::admin;
 use crate::error::{CliError, Context as _, bail};
 
 pub(super) mod arguments;

@@ -9,10 +9,10 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
 use zipnet_facts::deployment::{self, Load};
 use zipnet_facts::variable::{LAYOUT, NUM_SLOTS, ROW_BYTES, SLOT_BYTES, TAG_LEN};
-use zipnet_node::config::{Build, PARAMETER_VARIABLES, read_parameters};
+use zipnet_link::config::{Build, PARAMETER_VARIABLES, read_parameters};
+use zipnet_process::flags;
 
 use crate::error::CliError;
-use crate::flags;
 
 /// The sizes that only the slot layout has.
 const SLOT_SIZES: [&str; 3] = [NUM_SLOTS, SLOT_BYTES, TAG_LEN];

@@ -10,13 +10,13 @@ use clap::{Arg, ArgMatches};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
 use zipnet_link::config::{ConfigError, ProxyChoice, ProxySettings};
+use zipnet_process::flags;
 use zipnet_transport::addresses::homes;
 use zipnet_transport::proxy::{self, COPY};
 
 use super::deployment::rules::words::fill;
 use super::join::member_folders;
 use crate::error::CliError;
-use crate::flags;
 
 /// The flag of a command that does not store its choice.
 pub(super) fn argument() -> Arg {

@@ -1,7 +1,7 @@
 //! Random secrets for nodes and operators, and the identities that they give.
 
 use zipnet_core::crypto::key::{Identity, NodeSecret};
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
 
 /// A random 256-bit secret as hexadecimal digits, with a newline.
 pub(super) fn fresh_secret() -> String {

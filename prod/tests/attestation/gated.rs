@@ -15,10 +15,10 @@ use tokio::runtime::Runtime;
 use zipnet_core::signatures::attestation::Rejection;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
-use zipnet_node::attestation::{Platform, Quoting, Shows};
-use zipnet_node::config::{Build, Config};
-use zipnet_node::event::Event;
-use zipnet_node::frame::Refusal;
+use zipnet_link::config::{Build, Config};
+use zipnet_link::connection::attestation::{Platform, Quoting, Shows};
+use zipnet_link::connection::frame::Refusal;
+use zipnet_link::event::Event;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::{Manifest, Release, ReleaseSecret};
 use zipnet_tdx::measurement::{Measurement, ReportData};
@@ -26,7 +26,7 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::{self, FMSPC, Guest, Machine};
 use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
-use zipnet_world::attestation::{Criteria, Trust, now};
+use zipnet_transport::attestation::{Criteria, Trust, now};
 
 use crate::support::PATIENCE;
 use crate::support::disk::{Syncs, TestDisk, lock};
@@ -159,7 +159,7 @@ impl Server {
         });
         let disk = TestDisk::new(folder.path(), Syncs::Prompt);
         let task = Task::run(config, disk, Arc::new(|_, _, _| None), sink);
-        let peer = zipnet_node::config::parse_peer(&task.peer[..64]).unwrap();
+        let peer = zipnet_link::config::parse_peer(&task.peer[..64]).unwrap();
         if let Some((criteria, _)) = criteria {
             let noted = Arc::clone(&told);
             let tell = move |fact| lock(&noted).criteria.push(fact);

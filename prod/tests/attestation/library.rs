@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use zipnet::{Config, ConnectError, Outcome, Publisher, Reader, Refusal};
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_tdx::date::Date;
-use zipnet_world::attestation::now;
+use zipnet_transport::attestation::now;
 
 use super::{Fixture, KERNEL, NEW, OLD, ROOT, trust};
 use crate::support::kernel::Kernel;

@@ -9,14 +9,13 @@ use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Role, Round};
-use zipnet_core::wire;
-use zipnet_core::wire::compact;
 use zipnet_core::wire::message::Message;
+use zipnet_core::wire::{self, compact};
+use zipnet_link::connection::frame::{FRAME_BYTES_MAX, Frame, Refusal};
 use zipnet_node::consensus::codec::{self, Request};
-use zipnet_node::frame::{FRAME_BYTES_MAX, Frame, Refusal};
 use zipnet_node::gossip::book::PeerEntry;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
-use zipnet_world::network::QuicConnection;
+use zipnet_transport::network::QuicConnection;
 
 use super::{counted, invented, memory, rubbish, wait_counted};
 use crate::support::attacker::{Attacker, address, hear, identity, say, shown_out};

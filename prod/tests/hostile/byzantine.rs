@@ -16,7 +16,7 @@ use zipnet_core::types::id::Role;
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_facts::ExitCode;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::Channel;
 
 use super::{counted, finalized, wait_counted};

@@ -10,9 +10,9 @@ use tokio::time::timeout;
 use zipnet_core::types::id::{Role, Round};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
-use zipnet_node::frame::{Frame, Refusal};
+use zipnet_link::connection::frame::{Frame, Refusal};
 use zipnet_node::world::{Address, Channel, Connection, Link};
-use zipnet_world::network::QuicConnection;
+use zipnet_transport::network::QuicConnection;
 
 use super::byzantine::join_as_member;
 use super::impersonation::{genuine_header, usurp};

@@ -13,7 +13,7 @@ use zipnet_core::types::id::{Counter, Epoch, LogId, RegistryVersion, Role, Round
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Message, RosterServer};
 use zipnet_facts::ExitCode;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::{Address, Channel, Connection, Link};
 
 use super::{finalized, wait_counted};

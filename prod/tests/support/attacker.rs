@@ -8,11 +8,11 @@ use tokio::time::timeout;
 use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{Digest, Role, StoreId, UNIVERSE, UniqueId};
-use zipnet_node::admit::{Own, Present};
-use zipnet_node::config::Build;
-use zipnet_node::frame::{Frame, Hello, Refusal};
+use zipnet_link::config::Build;
+use zipnet_link::connection::admit::{Own, Present};
+use zipnet_link::connection::frame::{Frame, Hello, Refusal};
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
-use zipnet_world::network::{Limits, QuicConnection, QuicLink};
+use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
 
 use super::{NAME, Node, PATIENCE, secret_of};
 

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use zipnet_core::archive::{File, file_of};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, PeerId, Round, UniqueId};
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
 
 use super::machine::{own_host, reserved_address};
 

@@ -11,15 +11,17 @@ use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::config::{Build, Config};
+use zipnet_link::connection::frame::Frame;
+use zipnet_link::connection::limits::Origin;
 use zipnet_link::connection::route;
-use zipnet_node::config::{Build, Config};
-use zipnet_node::event::{Event, Observer};
-use zipnet_node::frame::Frame;
-use zipnet_node::node::{self, Exit, Handle};
-use zipnet_node::slots::Origin;
+use zipnet_link::control::{Exit, Handle};
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer;
+use zipnet_node::node;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
-use zipnet_world::network::{Limits, QuicConnection, QuicLink};
-use zipnet_world::runtime::Runtime;
+use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
+use zipnet_transport::runtime::Runtime;
 use zipnet_world::world::{RealWorld, Sink};
 
 use super::disk::TestDisk;
@@ -232,7 +234,7 @@ impl Task {
             link: SeenLink { real: link.clone(), watch },
             ahead: Arc::clone(&ahead),
         };
-        let (handle, controls) = node::control();
+        let (handle, controls) = zipnet_link::control::control();
         let node = tokio::spawn(node::run(world, Strict, config, controls));
         Self { handle, ahead, peer, link, node }
     }
@@ -241,7 +243,7 @@ impl Task {
     pub(crate) async fn stop(self) -> Exit {
         self.handle.stop();
         let exit = self.node.await.expect("a node does not panic");
-        self.link.shut_down(zipnet_world::network::FAREWELL).await;
+        self.link.shut_down(zipnet_transport::network::FAREWELL).await;
         exit
     }
 }

@@ -8,14 +8,14 @@ use std::path::Path;
 use serde_json::Value;
 use tempfile::TempDir;
 use zipnet_core::types::id::Role;
-use zipnet_node::admit::edition;
-use zipnet_node::config::{Build, Config};
+use zipnet_link::config::{Build, Config};
+use zipnet_link::connection::admit::edition;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::{Manifest, ReleaseSecret};
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::platform::FMSPC;
 use zipnet_tdx_mock::vendor::{Bulletin, Vendor};
-use zipnet_world::attestation::{Criteria, Trust, now};
+use zipnet_transport::attestation::{Criteria, Trust, now};
 
 use crate::support::{Ended, run, server_variables, variables};
 

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use zipnet_core::signatures::checkpoint::{Note, Origin};
 use zipnet_core::types::id::Digest;
 use zipnet_facts::{Fact, RoundEnd};
-use zipnet_reports::audit_log::{Entry, Header, Reader, Writer};
+use zipnet_reports_format::audit_log::{Entry, Header, Reader, Writer};
 
 use crate::support::attacker::identity;
 use crate::support::{Ended, Instance, NAME, until, zipnet};

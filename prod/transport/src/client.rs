@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::Identity;
-use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::{ExitCode, Fact};
@@ -21,7 +19,7 @@ use zipnet_link::{drivers::client, drivers::reader, state_files::remembered};
 
 use crate::addresses::default_folder;
 use crate::attestation::{Criteria, Trust};
-use crate::clock::{self, Clock};
+use crate::clock::Clock;
 use crate::folder::{FolderError, StateFolder};
 use crate::network::{FAREWELL, QuicLink};
 use crate::runtime::Runtime;
@@ -202,16 +200,6 @@ fn open_folder(path: &Path, config: &Config) -> Result<StateFolder, FolderError>
     derivation::remember(&folder, config)
         .map_err(|reason| FolderError::Unusable { path: path.to_owned(), reason })?;
     Ok(folder)
-}
-
-/// Sets the deadline of a message that a client has taken; see [`Handle::expire`]. Call it within a runtime.
-#[deprecated = "use `Handle::submit_with`: this timer can be late after a suspension"]
-pub fn expire_after(handle: &Handle, request: RequestId, within: Duration) {
-    let handle = handle.clone();
-    drop(tokio::spawn(async move {
-        clock::sleep(within).await;
-        handle.expire(request);
-    }));
 }
 
 #[derive(Clone)]

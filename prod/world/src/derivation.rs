@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zipnet_core::types::id::{GroupId, PeerId};
-use zipnet_node::config::Config;
+use zipnet_link::config::Config;
 use zipnet_node::server::migration::{self, NODE_FILE};
 pub use zipnet_transport::derivation::remember;
 

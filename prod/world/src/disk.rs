@@ -38,12 +38,12 @@ impl Deref for Folder {
 /// The files that a node creates besides its databases, in removal order. After an interrupted removal, the remaining
 /// files still identify the folder's owner.
 const FILES: [&str; 13] = [
-    zipnet_node::remembered::FILE,
-    zipnet_node::succession::FILE,
+    zipnet_link::state_files::remembered::FILE,
+    zipnet_link::state_files::succession::FILE,
     zipnet_node::server::founding::FILE,
-    zipnet_node::admit::edition::FILE,
+    zipnet_link::connection::admit::edition::FILE,
     zipnet_node::server::kept::FILE,
-    zipnet_node::descriptor::STATEMENTS_FILE,
+    zipnet_link::config::descriptor::STATEMENTS_FILE,
     LEGACY_IDS,
     PORT,
     "refused-clients",
@@ -107,7 +107,7 @@ impl Content {
             content.is_of_a_node |= database
                 || finished == OWN
                     && fs::read_to_string(entry.path())
-                        .is_ok_and(|note| zipnet_node::remembered::entry(&note).is_some());
+                        .is_ok_and(|note| zipnet_link::state_files::remembered::entry(&note).is_some());
             content.known.push(name);
         }
         let rank = |path: &PathBuf| FILES.iter().position(|file| path.as_os_str() == *file);

@@ -6,15 +6,15 @@ use std::path::PathBuf;
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
-use zipnet_node::config::{Config, is_wildcard};
+use zipnet_link::config::{Config, is_wildcard};
 use zipnet_node::world::{Address, Link};
+use zipnet_transport::attestation::{Criteria, Trust};
+use zipnet_transport::network::QuicLink;
 pub use zipnet_transport::startup::StartupError as GroundError;
 use zipnet_transport::startup::{Prepared, open_link};
 
-use crate::attestation::{Criteria, Trust};
 use crate::derivation;
 use crate::disk::Folder;
-use crate::network::QuicLink;
 
 /// The resources of a node that is ready to start.
 #[derive(Debug)]

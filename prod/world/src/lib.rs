@@ -1,6 +1,6 @@
 //! The real world for a zipnet node of any role: what [`zipnet_node::world::World`] asks for, on tokio.
 //!
-//! This crate adds databases to [`zipnet_transport`], and re-exports that crate's modules. The simulator implements the
+//! This crate adds databases to [`zipnet_transport`]. The simulator implements the
 //! same traits. Its nodes also check more invariants, may have other tuning, and share the results of signature checks.
 //!
 //! - [`world`]: everything together, for one process.
@@ -16,5 +16,3 @@ pub mod ground;
 pub mod migration;
 mod read_only;
 pub mod world;
-
-pub use zipnet_transport::{addresses, attestation, environment, network, runtime};

@@ -11,11 +11,11 @@ use std::{fmt, fs, io};
 use zipnet_core::legacy::StoredRecord;
 use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::{ExitCode, Refusal};
-use zipnet_node::config::{Config, Derivation};
+use zipnet_link::config::{Config, Derivation};
+use zipnet_link::state_files::succession;
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, OpenError};
 use zipnet_node::server::founding::{self, Former};
 use zipnet_node::server::migration::{self, Contents, Legacy, NODE_FILE, Unreadable};
-use zipnet_node::succession;
 use zipnet_node::world::Disk;
 use zipnet_transport::folder::sync;
 

@@ -7,19 +7,19 @@ use std::sync::Arc;
 
 use zipnet_core::checks::Strict;
 use zipnet_core::types::time::Time;
-use zipnet_node::config::Config;
-use zipnet_node::event::{Event, Observer};
-use zipnet_node::node::{self, Controls, Exit};
+use zipnet_link::config::Config;
+use zipnet_link::control::{Controls, Exit};
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer;
+use zipnet_node::node;
 use zipnet_node::world::{Disk, World};
-#[expect(deprecated, reason = "a released path must keep working")]
-pub use zipnet_transport::client::expire_after;
 use zipnet_transport::clock::Clock;
+use zipnet_transport::network::QuicLink;
+use zipnet_transport::runtime::Runtime;
 use zipnet_transport::system;
 pub use zipnet_transport::system::random;
 
 use crate::disk::Folder;
-use crate::network::QuicLink;
-use crate::runtime::Runtime;
 
 /// Receives every event of the node, in order. Must not block.
 pub type Sink = Arc<dyn Fn(Event) + Send + Sync>;

@@ -8,10 +8,10 @@ use tokio::time::{sleep, timeout};
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::UniqueId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
-use zipnet_node::frame::FRAME_BYTES_MAX;
+use zipnet_link::connection::frame::FRAME_BYTES_MAX;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, Violation};
-use zipnet_world::network::framing::{channel_byte, header};
-use zipnet_world::network::{Limits, QuicConnection, QuicLink};
+use zipnet_transport::network::framing::{channel_byte, header};
+use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
 
 #[path = "support/stranger.rs"]
 mod stranger;

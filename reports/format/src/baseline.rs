@@ -227,22 +227,6 @@ fn line(baseline: &Baseline) -> String {
     serde_json::to_string(baseline).expect("names and numbers") + "\n"
 }
 
-/// Reads a file of baselines. Of the entries with one name, it keeps only one.
-///
-/// # Errors
-/// As [`Baselines::read`].
-#[deprecated(note = "use `Baselines::read`")]
-pub fn read(text: &str) -> Result<BTreeMap<String, Baseline>, String> {
-    Ok(Baselines::read(text)?.0.into_iter().map(|((name, _), entry)| (name, entry)).collect())
-}
-
-/// The text of a file of baselines.
-#[deprecated(note = "use `Baselines::to_text`")]
-#[must_use]
-pub fn write(baselines: &BTreeMap<String, Baseline>) -> String {
-    baselines.values().map(line).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

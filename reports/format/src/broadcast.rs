@@ -137,16 +137,6 @@ impl Printed {
 }
 
 impl Broadcast {
-    /// [`Printed::read`] without the gaps.
-    #[deprecated(note = "use `Printed::read`, since a gap makes a check inconclusive")]
-    pub fn read(path: &Path) -> impl Iterator<Item = Result<Self, String>> {
-        Printed::read(path).filter_map(|line| match line {
-            Ok(Printed::Record(record)) => Some(Ok(*record)),
-            Ok(Printed::Gap(_)) => None,
-            Err(reason) => Some(Err(reason)),
-        })
-    }
-
     /// Checks that the servers that the line names have signed its messages, and that every JSON parser finds these.
     ///
     /// # Errors

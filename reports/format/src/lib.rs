@@ -6,6 +6,10 @@
 //! optimize.
 #![forbid(unsafe_code)]
 
+// The samples that `zipnet-reports` shares name this crate from outside.
+#[cfg(test)]
+extern crate self as zipnet_reports_format;
+
 pub mod audit_log;
 pub mod baseline;
 pub mod blocks;

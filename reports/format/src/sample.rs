@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{Account, Fact};
-
-use crate::audit_log::{Entry, Header};
-use crate::delivery::Verdicts;
-use crate::{
+use zipnet_reports_format::audit_log::{Entry, Header};
+use zipnet_reports_format::delivery::Verdicts;
+use zipnet_reports_format::{
     Build, Checkpoint, Class, Counts, Failure, Finding, Hunt, Measured, Mode, Plan, Related, RunResult,
     ScenarioResult, Scope, Seconds, Seen, Step, StepOutcome, SweepResult, Verdict,
 };
@@ -48,7 +47,7 @@ pub(crate) fn run() -> RunResult {
         delivery: None,
         checked: [("agreement".into(), 9), ("durability".into(), 0)].into(),
         waived: [].into(),
-        items: crate::Items::default(),
+        items: zipnet_reports_format::Items::default(),
         strict: false,
         steps: vec![Step {
             id: "swap[server-1]".into(),

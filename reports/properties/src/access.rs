@@ -8,9 +8,9 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 
 use crate::audience::Audiences;
-use crate::checker::Checker;
 use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 /// What concerns the readers of a private instance.
 #[derive(Clone, Copy, Debug)]
@@ -28,12 +28,12 @@ pub enum Access<'a> {
 /// A member or reader must be on the sender's own list. A server, aggregator or relay must have been named by another
 /// node's operator, at any time.
 #[derive(Debug, Default)]
-pub(crate) struct AccessChecker {
+pub(crate) struct Readership {
     audiences: Audiences,
     cases: u64,
 }
 
-impl Checker for AccessChecker {
+impl Property for Readership {
     fn name(&self) -> &'static str {
         "access"
     }
@@ -41,7 +41,7 @@ impl Checker for AccessChecker {
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         self.audiences.see(subject, seen);
         if let Seen::Access(Access::Serves(receiver)) = seen
-            && !subject.liar
+            && !subject.is_byzantine
         {
             self.cases += 1;
             if !self.audiences.may_serve(subject, receiver) {

@@ -17,7 +17,8 @@ use zipnet_core::wire::message::Command;
 use zipnet_core::{server, wire};
 use zipnet_facts::Fact;
 
-use crate::observation::{Seen, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Fault, Internal, Seen, Setting, Subject};
 use crate::property::Property;
 
 /// How long a link may outlive its admission, while the node loads a manifest and verifies every link again.
@@ -171,14 +172,16 @@ impl Property for AdmittedImages {
         "admitted-images"
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Started(start) => {
                 self.ends(subject.peer);
                 self.readers.extend(start.reads.then_some(subject.peer));
                 self.members.extend((!start.reads).then_some(subject.peer));
             }
-            Seen::Deviates | Seen::Tampers { .. } => _ = self.members.insert(subject.peer),
+            Seen::Fault(Fault::Deviates) | Seen::Fault(Fault::Tampers { .. }) => {
+                _ = self.members.insert(subject.peer)
+            }
             Seen::Fact(Fact::EvidenceRejected { peer, reason, .. })
                 if reason == "evidence-missing"
                     && self.judges.get(&subject.peer).is_some_and(|judge| judge.exempts_readers)
@@ -192,9 +195,13 @@ impl Property for AdmittedImages {
                 ));
             }
             Seen::Exited { .. } | Seen::Killed => self.ends(subject.peer),
-            Seen::ExemptsReaders => self.judges.entry(subject.peer).or_default().exempts_readers = true,
-            Seen::Runs { image } => drop(self.runs.insert(subject.peer, image.map(str::to_owned))),
-            Seen::Admits { images, clients } => {
+            Seen::Setting(Setting::ExemptsReaders) => {
+                self.judges.entry(subject.peer).or_default().exempts_readers = true
+            }
+            Seen::Setting(Setting::Image { image }) => {
+                drop(self.runs.insert(subject.peer, image.map(str::to_owned)))
+            }
+            Seen::Setting(Setting::Manifest { images, clients }) => {
                 let judge = self.judges.entry(subject.peer).or_default();
                 (judge.images, judge.clients) = (images.clone(), clients);
             }
@@ -208,8 +215,10 @@ impl Property for AdmittedImages {
             Seen::Step(Step::Server(_) | Step::Installed(..)) => {
                 self.judges.get_mut(&subject.peer).into_iter().for_each(|it| it.registered.clear());
             }
-            Seen::Fact(fact) if !subject.liar => return self.judge(now, subject, fact),
-            Seen::Mixed(mixed) if !subject.liar => return self.made(subject, mixed),
+            Seen::Fact(fact) if !subject.is_byzantine => return self.judge(now, subject, fact),
+            Seen::Internal(Internal::Mixed(mixed)) if !subject.is_byzantine => {
+                return self.made(subject, mixed);
+            }
             _ => {}
         }
         Ok(())
@@ -223,7 +232,7 @@ impl Property for AdmittedImages {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         if self.cases > 0 {
             None
         } else if self.judges.is_empty() {
@@ -256,9 +265,11 @@ mod tests {
         for name in ["server-1", "server-2"] {
             court.see(name, started()).expect("a start");
         }
-        court.see("server-2", Seen::Runs { image }).expect("what it runs");
+        court.see("server-2", Seen::Setting(Setting::Image { image })).expect("what it runs");
         let admits = images(&["v2"]);
-        court.see("server-1", Seen::Admits { images: &admits, clients: false }).expect("what it admits");
+        court
+            .see("server-1", Seen::Setting(Setting::Manifest { images: &admits, clients: false }))
+            .expect("what it admits");
         court
     }
 
@@ -301,7 +312,7 @@ mod tests {
             lives(&mut court, 60).expect("it runs what is admitted");
             let admits = images(&["v3"]);
             court
-                .see("server-1", Seen::Admits { images: &admits, clients: false })
+                .see("server-1", Seen::Setting(Setting::Manifest { images: &admits, clients: false }))
                 .expect("another manifest");
             if parts {
                 let gone = Fact::Unlinked { peer: peer("server-2"), role: Role::Server, reason: None };
@@ -330,7 +341,9 @@ mod tests {
         {
             let mut court = court(None);
             let admits = images(&["v2"]);
-            court.see("server-1", Seen::Admits { images: &admits, clients }).expect("what it admits");
+            court
+                .see("server-1", Seen::Setting(Setting::Manifest { images: &admits, clients }))
+                .expect("what it admits");
             court.fact("server-1", linked("server-2", role)).expect("a link");
             assert_eq!(lives(&mut court, 60).is_ok(), holds, "{role} {clients}");
         }
@@ -358,7 +371,9 @@ mod tests {
         {
             let mut court = court(image);
             let admits = images(&["v2"]);
-            court.see("server-1", Seen::Admits { images: &admits, clients }).expect("what it admits");
+            court
+                .see("server-1", Seen::Setting(Setting::Manifest { images: &admits, clients }))
+                .expect("what it admits");
             takes_part(&mut court, 2).expect("these headers may have been signed before");
             assert_eq!(takes_part(&mut court, 2).is_ok(), holds, "{image:?} {clients}");
         }
@@ -368,7 +383,9 @@ mod tests {
     fn a_partial_without_a_client_begins_its_count_anew() {
         let mut court = court(None);
         let admits = images(&["v2"]);
-        court.see("server-1", Seen::Admits { images: &admits, clients: true }).expect("what it admits");
+        court
+            .see("server-1", Seen::Setting(Setting::Manifest { images: &admits, clients: true }))
+            .expect("what it admits");
         for round in 0..9 {
             takes_part(&mut court, 2).expect("two in a row");
             court.partial("server-1", round, &[]).expect("without it");
@@ -378,9 +395,11 @@ mod tests {
     #[test]
     fn a_server_may_take_an_unattested_client_for_a_reader_only_until_it_is_registered() {
         let mut court = court(None);
-        court.see("client-1", Seen::Runs { image: None }).unwrap();
-        court.see("server-1", Seen::Admits { images: &images(&["v2"]), clients: true }).unwrap();
-        court.see("server-1", Seen::ExemptsReaders).unwrap();
+        court.see("client-1", Seen::Setting(Setting::Image { image: None })).unwrap();
+        court
+            .see("server-1", Seen::Setting(Setting::Manifest { images: &images(&["v2"]), clients: true }))
+            .unwrap();
+        court.see("server-1", Seen::Setting(Setting::ExemptsReaders)).unwrap();
         court.fact("server-1", linked("client-1", Role::Client)).unwrap();
         lives(&mut court, 60).expect("it may be a reader");
 

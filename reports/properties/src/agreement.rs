@@ -7,6 +7,7 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::majority::Majority;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
@@ -28,8 +29,8 @@ impl Property for Agreement {
         "agreement"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if self.majority.has_forged(subject, seen) || subject.liar {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if self.majority.has_forged(seen, cluster) || subject.is_byzantine {
             return Ok(());
         }
         let (log, round, record) = match seen.fact() {
@@ -69,7 +70,7 @@ impl Property for Agreement {
         self.contents.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no record was reported")
     }
 }
@@ -78,6 +79,7 @@ impl Property for Agreement {
 mod tests {
     use super::super::sample::{Judge, again, record};
     use super::*;
+    use crate::observation::Fault;
 
     #[test]
     fn the_right_digest_does_not_cover_another_roster() {
@@ -130,10 +132,10 @@ mod tests {
         judge.fact("server-1", record(1, Digest::default()).finalized()).expect("the genuine record");
         let (log, round, record) = (forged.0.log, forged.0.round, forged.0.digest());
         for (server, is_majority) in [("server-1", false), ("server-2", true)] {
-            judge.see(server, Seen::Deviates).expect("it is Byzantine");
+            judge.see(server, Seen::Fault(Fault::Deviates)).expect("it is Byzantine");
             let provisional = Fact::RecordSeen { log, round, record, participants: 0, confirmed: false };
             judge.fact("client-1", provisional.clone()).expect_err("no majority has forged it");
-            judge.see(server, Seen::ForgesRecord(record)).expect("it is Byzantine");
+            judge.see(server, Seen::Fault(Fault::ForgesRecord(record))).expect("it is Byzantine");
             assert_eq!(judge.fact("client-1", provisional).is_ok(), is_majority);
         }
         judge.fact("client-1", forged.seen()).expect_err("it is confirmed");

@@ -28,7 +28,8 @@ use self::authors::Promises;
 pub(crate) use self::authors::allowed_absences;
 use self::senders::{Sender, Senders};
 use self::series::Writer;
-use crate::observation::{Seen, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Internal, Seen, Subject};
 use crate::property::Property;
 
 /// How many headers are kept. An older one is checked a last time and dropped.
@@ -68,8 +69,8 @@ pub struct Anonymity {
     links: BTreeMap<Place, BTreeSet<Place>>,
     /// The headers that have gained an envelope or partial since they were last checked.
     unjudged: BTreeSet<Place>,
-    /// The nodes that are or ever were Byzantine.
-    liars: BTreeSet<PeerId>,
+    /// [`Cluster::once_byzantine`], as of the last observation.
+    byzantine: BTreeSet<PeerId>,
     names: LiteMap<PeerId, String>,
     /// By client and request: the series in which it was sealed last, and the headers. A deadline reports an outcome
     /// during a series, so these need not include the first one.
@@ -152,8 +153,9 @@ impl Property for Anonymity {
         "anonymity"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if subject.liar && self.liars.insert(subject.peer) {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        if self.byzantine.len() < cluster.once_byzantine().len() {
+            self.byzantine.clone_from(cluster.once_byzantine());
             // From here on the adversary knows this node's pads, so every header is checked again.
             self.unjudged.extend(self.headers.keys());
         }
@@ -169,13 +171,15 @@ impl Property for Anonymity {
             Role::Server => self.promises.see(subject.peer, seen),
             Role::Aggregator => {}
         }
-        if subject.role == Role::Client && !self.liars.contains(&subject.peer) {
+        if subject.role == Role::Client && !self.byzantine.contains(&subject.peer) {
             let writer = self.writers.entry(subject.node).or_default();
             writer.see(seen).map_err(|what| format!("{} {what}", subject.name))?;
         }
         match seen {
-            Seen::Mixed(mixed) => self.mixed(subject, mixed),
-            Seen::Sealed { request, header } => self.sealed(subject.peer, request, header),
+            Seen::Internal(Internal::Mixed(mixed)) => self.mixed(subject, mixed),
+            Seen::Internal(Internal::Sealed { request, header }) => {
+                self.sealed(subject.peer, request, header)
+            }
             _ => seen.fact().map_or(Ok(()), |fact| self.told(subject, fact)),
         }
     }
@@ -188,11 +192,11 @@ impl Property for Anonymity {
         self.crowds.values().sum()
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.next == 0).then_some("the contents of envelopes and partials are not visible")
     }
 
-    fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
+    fn anonymity_sets(&self) -> Option<&BTreeMap<u64, u64>> {
         Some(&self.crowds)
     }
 }
@@ -230,7 +234,11 @@ impl Anonymity {
     fn unmasked(&mut self, server: &PeerId, place: Place, mixed: &Mixed<'_>) -> Result<(), String> {
         let (trace, participants) =
             (&self.headers[&place], BTreeSet::from_iter(mixed.pads.iter().map(|it| it.0)));
-        if self.liars.contains(server) { Ok(()) } else { self.judge_authors(server, trace, &participants) }
+        if self.byzantine.contains(server) {
+            Ok(())
+        } else {
+            self.judge_authors(server, trace, &participants)
+        }
     }
 
     /// Returns the place of a header, adding it if needed. The oldest header is checked before it is evicted.
@@ -315,7 +323,7 @@ impl Anonymity {
         let before =
             if core::mem::replace(last, series) == series { Vec::new() } else { core::mem::take(headers) };
         headers.push(header);
-        if self.liars.contains(&client) {
+        if self.byzantine.contains(&client) {
             return Ok(());
         }
         for before in before {
@@ -339,7 +347,7 @@ impl Anonymity {
 
     fn count(&mut self, place: Place) {
         let trace = &self.headers[&place];
-        let honest = trace.roster.iter().filter(|server| !self.liars.contains(server));
+        let honest = trace.roster.iter().filter(|server| !self.byzantine.contains(server));
         let crowds = honest.filter_map(|server| self.crowd(trace, server).map(|crowd| crowd.len()));
         if let Some(least) = crowds.min().and_then(|least| u64::try_from(least).ok()) {
             *self.crowds.entry(least).or_default() += 1;
@@ -350,7 +358,7 @@ impl Anonymity {
     fn crowd(&self, trace: &Trace, server: &PeerId) -> Option<BTreeSet<PeerId>> {
         let first = trace.partials.iter().find(|partial| partial.server == *server)?;
         let clients = first.pads.iter().map(|(client, _)| *client);
-        Some(clients.filter(|client| !self.liars.contains(client)).collect())
+        Some(clients.filter(|client| !self.byzantine.contains(client)).collect())
     }
 
     /// Checks a header together with all headers that are connected to it by shared pads.
@@ -368,7 +376,7 @@ impl Anonymity {
         // A server that is missing from a repeat's roster does not hide its envelopes.
         let traces = traces.flat_map(|trace| [trace].into_iter().chain(self.first_of(trace)));
         let rosters = traces.flat_map(|trace| &trace.roster);
-        let honest: BTreeSet<&PeerId> = rosters.filter(|server| !self.liars.contains(server)).collect();
+        let honest: BTreeSet<&PeerId> = rosters.filter(|server| !self.byzantine.contains(server)).collect();
         honest.into_iter().try_for_each(|server| self.judge_against(server, &together))
     }
 
@@ -430,7 +438,7 @@ impl Anonymity {
         // By client, header and body: the unknown that stands for the vector.
         let mut named: BTreeMap<(PeerId, Place, [u8; 32]), usize> = BTreeMap::new();
         for (place, trace) in traces() {
-            for Envelope { client, body, .. } in trace.honest(&self.liars) {
+            for Envelope { client, body, .. } in trace.honest(&self.byzantine) {
                 named.entry((*client, place, *body)).or_insert_with(|| {
                     vectors.push(Vector { client: *client, place });
                     unknown += 1;
@@ -448,7 +456,7 @@ impl Anonymity {
             sources.push((source, place));
         };
         for (place, trace) in traces() {
-            for Envelope { client, body, pads, .. } in trace.honest(&self.liars) {
+            for Envelope { client, body, pads, .. } in trace.honest(&self.byzantine) {
                 let vector = named.get(&(*client, place, *body)).copied();
                 known(Source::Envelope(*client), place, pads, vector);
             }
@@ -475,10 +483,10 @@ impl Anonymity {
         server: &PeerId,
         traces: impl Iterator<Item = &'a Trace> + Clone,
     ) -> BTreeMap<&'a Pad, usize> {
-        let liar = |peer: &PeerId| self.liars.contains(peer);
+        let liar = |peer: &PeerId| self.byzantine.contains(peer);
         let mut hidden: BTreeSet<&Pad> = BTreeSet::new();
         for trace in traces.clone() {
-            let envelopes = trace.honest(&self.liars).flat_map(|envelope| &envelope.pads);
+            let envelopes = trace.honest(&self.byzantine).flat_map(|envelope| &envelope.pads);
             hidden.extend(envelopes.filter(|(with, _)| with == server).map(|(_, pad)| pad));
             let partials = trace.partials.iter().filter(|partial| partial.server == *server);
             let pads = partials.flat_map(|partial| &partial.pads);
@@ -537,9 +545,9 @@ impl Trace {
 
     fn honest<'a, 'b>(
         &'a self,
-        liars: &'b BTreeSet<PeerId>,
+        byzantine: &'b BTreeSet<PeerId>,
     ) -> impl Iterator<Item = &'a Envelope> + use<'a, 'b> {
-        self.envelopes.iter().filter(|envelope| !liars.contains(&envelope.client))
+        self.envelopes.iter().filter(|envelope| !byzantine.contains(&envelope.client))
     }
 }
 

@@ -8,7 +8,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_link::config::{Config, Part};
 
 use crate::access::Access;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Request, Seen, Setting, Subject};
 
 /// While a change is on its way to a node, the node may serve more peers than it must.
 #[derive(Debug, Default)]
@@ -39,13 +39,13 @@ struct Audience {
 impl Audiences {
     pub(crate) fn see(&mut self, subject: &Subject, seen: Seen<'_>) {
         match seen {
-            Seen::Configured(config) => self.configured(subject, config),
-            Seen::AllowsServers(servers) => self.name(subject, servers.iter().copied()),
-            Seen::Approves(aggregator) => {
+            Seen::Setting(Setting::Config(config)) => self.configured(subject, config),
+            Seen::Setting(Setting::AllowedServers(servers)) => self.name(subject, servers.iter().copied()),
+            Seen::Request(Request::Approve(aggregator)) => {
                 self.name(subject, [aggregator]);
                 self.of(subject).nodes.retain(|node| *node == aggregator);
             }
-            Seen::Declared(statement) => {
+            Seen::Request(Request::Statement(statement)) => {
                 if !self.has_server_lists {
                     self.ever_named.extend(&statement.declares.servers);
                 }

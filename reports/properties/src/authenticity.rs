@@ -29,10 +29,11 @@ use zipnet_facts::Fact;
 use self::samples::Samples;
 use self::senders::Senders;
 pub use self::snapshots::Unsigned;
+use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
 use crate::model::common_input;
 pub use crate::observation::Traffic;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Setting, Subject};
 use crate::property::Property;
 
 /// The start of every forged signature and handshake.
@@ -81,8 +82,6 @@ pub struct Authenticity {
     attesting: LiteMap<usize, bool>,
     /// The processes that are relays.
     relays: LiteSet<usize>,
-    /// The nodes that are or ever were Byzantine. They may have signed an extreme epoch themselves.
-    once_byzantine: LiteSet<usize>,
     /// By node and peer.
     hellos: BTreeMap<(usize, PeerId), Hellos>,
     /// The committee of each server.
@@ -133,7 +132,7 @@ impl Authenticity {
     }
 
     /// What an honest node has done with a forgery, if anything.
-    fn misuse(&self, subject: &Subject, seen: Seen<'_>) -> Option<String> {
+    fn misuse(&self, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Option<String> {
         match seen {
             Seen::Traffic(Traffic::Sends(frame)) => {
                 Some(format!("passes on a forged {}", forgery_in(frame)?))
@@ -151,7 +150,7 @@ impl Authenticity {
                     note.signatures.iter().find_map(|it| forgery_in(&it.1.0))?
                 ))
             }
-            Seen::Mixed(mixed)
+            Seen::Internal(Internal::Mixed(mixed))
                 if subject.role == Role::Client && self.attesting.contains_key(&subject.node) =>
             {
                 let is_forged = mixed.header.servers.iter().any(|server| server.round_key == FORGED_KEY);
@@ -169,14 +168,14 @@ impl Authenticity {
                 Some(format!("has registered a client by a forged {what}"))
             }
             Seen::Step(Step::Took { input, effects, .. }) => {
-                effects.iter().find_map(|effect| self.misuse_by(subject.node, effect, input))
+                effects.iter().find_map(|effect| self.misuse_by(subject.node, effect, input, cluster))
             }
             _ => None,
         }
     }
 
     /// The same for one effect of a machine.
-    fn misuse_by(&self, node: usize, effect: &Effect, input: &Input) -> Option<String> {
+    fn misuse_by(&self, node: usize, effect: &Effect, input: &Input, cluster: &Cluster) -> Option<String> {
         let forger = match input {
             Input::Server(server::Input::Common(machine::Input::Received { from, bytes })) => {
                 forgery_in(bytes).map(|_| from)
@@ -200,9 +199,10 @@ impl Authenticity {
                 "proposes a forged {}",
                 forgery_in(&wire::encode(&Message::Propose(command.clone())))?
             )),
+            // A Byzantine node may have signed an extreme epoch itself.
             Effect::Work(Job::MakeBundle { epoch, .. } | Job::PrepareKey { epoch })
                 if FORGED_EPOCHS.contains(&epoch.0)
-                    || epoch.0 >= FORGED_EPOCHS.end && !self.once_byzantine.contains(&node) =>
+                    || epoch.0 >= FORGED_EPOCHS.end && !cluster.was_ever_byzantine(node) =>
             {
                 Some("takes its epoch from a forged bundle in its own name".into())
             }
@@ -243,7 +243,7 @@ impl Property for Authenticity {
         true
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         match seen {
             Seen::Started(_) => {
                 self.attesting.remove(&subject.node);
@@ -259,12 +259,14 @@ impl Property for Authenticity {
                 self.committees.insert(subject.node, config.committee.clone());
                 self.senders.insert(subject.node, Senders::default());
             }
-            Seen::Admits { clients, .. } => _ = self.attesting.insert(subject.node, clients),
+            Seen::Setting(Setting::Manifest { clients, .. }) => {
+                _ = self.attesting.insert(subject.node, clients)
+            }
             Seen::Traffic(Traffic::Greeted { peer, is_forged }) => {
                 self.hellos.entry((subject.node, peer)).or_default().receive(now, is_forged);
             }
             Seen::Fact(Fact::Linked { peer, role: Role::Server }) if subject.role == Role::Server => {
-                if !self.hellos.entry((subject.node, *peer)).or_default().link(now) && !subject.liar {
+                if !self.hellos.entry((subject.node, *peer)).or_default().link(now) && !subject.is_byzantine {
                     return Err(format!(
                         "{} has linked with {}, whose proof of the committee secret is forged",
                         subject.name,
@@ -274,19 +276,18 @@ impl Property for Authenticity {
             }
             _ => {}
         }
-        self.once_byzantine.extend(subject.liar.then_some(subject.node));
         let is_genuine_hello = matches!(seen, Seen::Traffic(Traffic::Greeted { is_forged: false, .. }));
         self.cases += u64::from(matches!(seen, Seen::Traffic(_)) && !is_genuine_hello);
         if let Err(what) = self.conforms(subject.node, seen)
-            && !subject.liar
+            && !subject.is_byzantine
         {
             return Err(format!("{} {what}", subject.name));
         }
         // Runs without forgeries are not searched.
-        if self.cases == 0 || subject.liar {
+        if self.cases == 0 || subject.is_byzantine {
             return Ok(());
         }
-        self.misuse(subject, seen).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
+        self.misuse(subject, seen, cluster).map_or(Ok(()), |what| Err(format!("{} {what}", subject.name)))
     }
 
     fn needs_internals(&self) -> bool {
@@ -297,7 +298,7 @@ impl Property for Authenticity {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no node has forged anything")
     }
 }

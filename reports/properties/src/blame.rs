@@ -20,9 +20,9 @@ use self::divergence::Divergence;
 use self::freezes::Freezes;
 use self::replays::Replays;
 use self::votes::Votes;
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Request, Seen, Setting, Subject};
+use crate::property::Property;
 
 /// The stall causes that accuse the named peers of being away, late or lacking something. Other causes name a peer only
 /// as a source of more information.
@@ -39,17 +39,13 @@ const BLAMES: [&str; 10] = [
     "unsigned",
 ];
 
-standalone! {
-    /// Checks stall reports against the faults that were injected into each node and its links.
-    ///
-    /// A server whose state has diverged from the others' may blame no node at all.
-    ///
-    /// Only a simulation can check this, because a real machine may be slow for unknown reasons.
-    pub struct Blame(BlameChecker);
-}
-
+/// Checks stall reports against the faults that were injected into each node and its links.
+///
+/// A server whose state has diverged from the others' may blame no node at all.
+///
+/// Only a simulation can check this, because a real machine may be slow for unknown reasons.
 #[derive(Debug, Default)]
-pub(crate) struct BlameChecker {
+pub(crate) struct Blame {
     /// The clients, and the ids that each one's settings pin.
     clients: LiteMap<PeerId, BTreeSet<PeerId>>,
     /// The ids that operators' statements pin.
@@ -73,7 +69,7 @@ pub(crate) struct BlameChecker {
     cases: u64,
 }
 
-impl BlameChecker {
+impl Blame {
     /// Checks that a node has a reason to name a peer for a cause.
     fn check(
         &self,
@@ -117,7 +113,7 @@ impl BlameChecker {
     }
 }
 
-impl Checker for BlameChecker {
+impl Property for Blame {
     fn name(&self) -> &'static str {
         "blame"
     }
@@ -125,7 +121,7 @@ impl Checker for BlameChecker {
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         // Only the rule on `majority-lost` holds during an overlap, because that advice cannot be undone.
         let has_overlap = cluster.has_overlap(now);
-        if cluster.is_simulated() && !subject.liar {
+        if cluster.is_simulated() && !subject.is_byzantine {
             let verdict = self.freezes.see(now, subject, seen, cluster);
             if !has_overlap {
                 verdict?;
@@ -135,7 +131,7 @@ impl Checker for BlameChecker {
             self.replays.see(now, subject, seen);
         }
         let is_hindered = cluster.was_faulty_within(subject.node, grace::INPUT_BACKLOG, now);
-        let is_checked = cluster.is_simulated() && !subject.liar && !is_hindered && !has_overlap;
+        let is_checked = cluster.is_simulated() && !subject.is_byzantine && !is_hindered && !has_overlap;
         self.cases += u64::from(is_checked && matches!(seen, Seen::Fact(Fact::Stalled { .. })));
         if let Some(cause) = self.divergence.see(now, subject, seen)
             && is_checked
@@ -177,11 +173,11 @@ impl Checker for BlameChecker {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
             }
             Seen::Step(Step::Pending(_)) => _ = self.pending_until.insert(subject.peer, Time::NEVER),
-            Seen::Insists { pins } => _ = self.clients.insert(subject.peer, pins.clone()),
-            Seen::Described { operators, .. } => {
+            Seen::Setting(Setting::Pins { pins }) => _ = self.clients.insert(subject.peer, pins.clone()),
+            Seen::Setting(Setting::Descriptor { operators, .. }) => {
                 self.stated.extend(operators.statements().flat_map(|it| &it.declares.servers));
             }
-            Seen::Declared(statement) => self.stated.extend(&statement.declares.servers),
+            Seen::Request(Request::Statement(statement)) => self.stated.extend(&statement.declares.servers),
             Seen::Fact(
                 Fact::PeerRefused {
                     peer,
@@ -234,6 +230,7 @@ mod tests {
 
     use super::super::sample::{Judge, LOG, opened, peer, record, started};
     use super::*;
+    use crate::observation::{Fault, Internal};
 
     fn stalled(cause: &'static str, by: &str) -> Fact {
         Fact::Stalled {
@@ -244,7 +241,7 @@ mod tests {
     /// The property after a simulated server has run for `time`.
     fn judge(time: Duration) -> Judge<Blame> {
         let mut judge = Judge::new(Blame::default());
-        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
         judge.see("server-2", started()).expect("it starts");
         judge.pass(time);
         judge
@@ -276,8 +273,8 @@ mod tests {
         judge.fact("server-1", stalled("resuming", "server-1")).expect_err("it has run all the time");
         for over in [false, true] {
             judge.pass(grace::BLAME);
-            judge.see("server-1", Seen::Hindered { over }).expect("a fault");
-            judge.see("server-1", Seen::Paused { over }).expect("a freeze");
+            judge.see("server-1", Seen::Fault(Fault::Changed { over })).expect("a fault");
+            judge.see("server-1", Seen::Fault(Fault::Paused { over })).expect("a freeze");
         }
         judge.fact("server-1", stalled("no-quorum", "server-2")).expect_err("it cannot know yet");
         judge.fact("server-1", stalled("resuming", "server-1")).expect("that is the cause");
@@ -295,7 +292,7 @@ mod tests {
         ] {
             let mut judge = judge(Duration::ZERO);
             if is_replaying {
-                judge.see("aggregator", Seen::Repeats).unwrap();
+                judge.see("aggregator", Seen::Fault(Fault::Replays)).unwrap();
             }
             judge.fact("server-1", opened(1, 1)).unwrap();
             judge.pass(grace::BLAME);
@@ -319,7 +316,7 @@ mod tests {
     #[test]
     fn a_recent_round_hides_no_replay_once_the_client_has_sealed_a_later_one() {
         let mut judge = judge(Duration::ZERO);
-        judge.see("aggregator", Seen::Repeats).unwrap();
+        judge.see("aggregator", Seen::Fault(Fault::Replays)).unwrap();
         judge.fact("server-1", opened(1, 1)).unwrap();
         judge.pass(grace::BLAME);
 
@@ -347,7 +344,7 @@ mod tests {
             judge.see("aggregator", started()).unwrap();
             judge.pass(grace::BLAME);
             if has_fault {
-                judge.see("server-2", Seen::Hindered { over: false }).unwrap();
+                judge.see("server-2", Seen::Fault(Fault::Changed { over: false })).unwrap();
             }
 
             let refused = Fact::Refused { kind: "live".into(), reason: Refused::WrongRoster, from: None };
@@ -384,7 +381,7 @@ mod tests {
         let mut judge = judge(Duration::ZERO);
         judge.see("client-1", started()).expect("it starts");
         let pins = &[peer("client-1"), peer("server-2")].into();
-        judge.see("client-2", Seen::Insists { pins }).expect("a mistake");
+        judge.see("client-2", Seen::Setting(Setting::Pins { pins })).expect("a mistake");
         judge.pass(grace::BLAME);
         judge.fact("client-2", stalled("declines", "client-1")).expect("no roster has it");
         judge.fact("client-2", stalled("unsigned", "client-1")).expect_err("a client signs nothing");
@@ -428,9 +425,12 @@ mod tests {
 
     #[test]
     fn a_node_may_be_named_until_it_has_recovered_from_a_fault() {
-        for happened in
-            [Seen::Killed, Seen::Exited { code: 0 }, Seen::DiskLost, Seen::Hindered { over: true }]
-        {
+        for happened in [
+            Seen::Killed,
+            Seen::Exited { code: 0 },
+            Seen::Fault(Fault::DiskLost),
+            Seen::Fault(Fault::Changed { over: true }),
+        ] {
             let mut judge = judge(grace::BLAME);
             judge.see("server-2", happened).expect("it happens");
             judge.see("server-2", started()).expect("it is back");

@@ -15,23 +15,19 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Request, Seen, Setting, Subject};
+use crate::property::Property;
 
 /// A round that is abandoned sooner than this is tolerated if a server has declined a header, unless for its own key.
 const AT_ONCE: Duration = Duration::from_secs(3);
 
-standalone! {
-    /// Checks liveness in the periods without faults or membership changes.
-    ///
-    /// Only a simulation can check this, because it sees every fault.
-    pub struct Calm(CalmChecker);
-}
-
+/// Checks liveness in the periods without faults or membership changes.
+///
+/// Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
-pub(crate) struct CalmChecker {
+pub(crate) struct Calm {
     /// The time of the last fault, recovery or change.
     since: Time,
     /// The same without those at clients, which explain no change of the leader, no lost link between other nodes and
@@ -60,7 +56,7 @@ pub(crate) struct CalmChecker {
     cases: u64,
 }
 
-impl CalmChecker {
+impl Calm {
     fn disturb(&mut self, now: Time, subject: &Subject) {
         self.since = now;
         if subject.role != Role::Client {
@@ -76,7 +72,7 @@ impl CalmChecker {
     }
 }
 
-impl Checker for CalmChecker {
+impl Property for Calm {
     fn name(&self) -> &'static str {
         "calm"
     }
@@ -106,19 +102,21 @@ impl Checker for CalmChecker {
                 self.disturb(now, subject);
             }
             _ if seen.is_fault_change() => self.disturb(now, subject),
-            Seen::DiskLost
-            | Seen::Deviates
-            | Seen::Admits { .. }
-            | Seen::AllowsClients(_)
-            | Seen::HandsOver => self.disturb(now, subject),
+            Seen::Fault(Fault::DiskLost)
+            | Seen::Fault(Fault::Deviates)
+            | Seen::Setting(Setting::Manifest { .. })
+            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Request(Request::TransferLeadership) => self.disturb(now, subject),
             Seen::Fact(Fact::HeaderDeclined { reason, .. }) if *reason != Refused::ForeignKey => {
                 self.interrupted = now
             }
-            Seen::Paces { deadline, .. } => self.deadline = self.deadline.into_iter().chain([deadline]).min(),
-            Seen::Expires(request) if self.opaque.contains(&subject.node) => {
+            Seen::Setting(Setting::RoundTiming { deadline, .. }) => {
+                self.deadline = self.deadline.into_iter().chain([deadline]).min()
+            }
+            Seen::Request(Request::Withdraw(request)) if self.opaque.contains(&subject.node) => {
                 self.expired.insert((subject.node, request));
             }
-            Seen::OpensRepeat(round) => self.repeat = round,
+            Seen::Internal(Internal::OpensRepeat(round)) => self.repeat = round,
             Seen::Fact(fact) => match fact {
                 Fact::ServerDeparted { .. }
                 | Fact::ServerLeaving { .. }
@@ -226,7 +224,7 @@ mod tests {
         let mut judge = Judge::new(Calm::default());
         judge.see("server-1", started()).expect("it starts");
         judge.see("client-1", started()).expect("it starts");
-        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
         judge.fact("server-1", opened(2, 1)).expect("a round");
         judge.pass(time);
         judge
@@ -275,7 +273,7 @@ mod tests {
             let mut judge = judge(Duration::ZERO);
             judge.see("client-1", Seen::Started(crate::Start { is_opaque, ..Default::default() })).unwrap();
             judge.pass(grace::ROUNDS_SETTLE);
-            judge.see("client-1", Seen::Expires(RequestId(1))).unwrap();
+            judge.see("client-1", Seen::Request(Request::Withdraw(RequestId(1)))).unwrap();
             let lost = Fact::Published { request: RequestId(1), outcome: Outcome::Dropped, round: Round(3) };
             assert_eq!(judge.fact("client-1", lost).is_ok(), is_opaque);
         }
@@ -290,8 +288,11 @@ mod tests {
             judge.fact("server-1", leads()).is_err()
         };
         let stalled = Fact::Stalled { causes: Vec::new() };
-        assert!(!is_judged(&[Seen::Hindered { over: false }]));
-        assert!(is_judged(&[Seen::Hindered { over: false }, Seen::Hindered { over: true }]));
+        assert!(!is_judged(&[Seen::Fault(Fault::Changed { over: false })]));
+        assert!(is_judged(&[
+            Seen::Fault(Fault::Changed { over: false }),
+            Seen::Fault(Fault::Changed { over: true })
+        ]));
         assert!(!is_judged(&[Seen::Fact(&stalled)]));
         assert!(is_judged(&[Seen::Fact(&stalled), Seen::Fact(&Fact::GoesOn)]));
         assert!(is_judged(&[Seen::Fact(&stalled), Seen::Killed, started()]));
@@ -325,7 +326,7 @@ mod tests {
     #[test]
     fn trouble_at_a_client_explains_no_election() {
         let stalled = Fact::Stalled { causes: Vec::new() };
-        for trouble in [Seen::Killed, Seen::Hindered { over: false }, Seen::Fact(&stalled)] {
+        for trouble in [Seen::Killed, Seen::Fault(Fault::Changed { over: false }), Seen::Fact(&stalled)] {
             let mut judge = judge(grace::ROUNDS_SETTLE);
             judge.see("client-1", trouble).expect("it happens");
             judge.fact("server-1", abandoned(Abandonment::NoAggregate)).expect("it may lack that client");
@@ -346,14 +347,16 @@ mod tests {
         for (reason, is_fine) in [(Refused::ForeignKey, false), (Refused::RosterTooSmall, true)] {
             let mut judge = judge(grace::ROUNDS_SETTLE);
             judge.fact("server-1", opened(3, 1)).expect("a round");
-            judge.see("server-1", Seen::Drawn(&PublicKey([2; 32]))).expect("a key");
+            judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([2; 32])))).expect("a key");
             judge.fact("server-1", Fact::HeaderDeclined { round, header, reason }).expect("it declines");
             assert_eq!(judge.fact("server-1", abandoned.clone()).is_ok(), is_fine);
         }
         let deadline = Duration::from_secs(15);
         for (open, is_fine) in [(Duration::ZERO, false), (deadline, true)] {
             let mut judge = judge(grace::ROUNDS_SETTLE);
-            judge.see("server-1", Seen::Paces { period: AT_ONCE, deadline }).expect("its settings");
+            judge
+                .see("server-1", Seen::Setting(Setting::RoundTiming { period: AT_ONCE, deadline }))
+                .expect("its settings");
             judge.see("client-1", Seen::Killed).expect("a client crashes");
             judge.fact("server-1", opened(3, 1)).expect("a round");
             judge.pass(open);

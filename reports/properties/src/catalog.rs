@@ -1,6 +1,5 @@
 //! The list of all properties.
 
-use crate::checker::{Checker, Standalone};
 use crate::property::Property;
 use crate::{
     access, admitted_images, agreement, anonymity, authenticity, blame, calm, chain_of_records,
@@ -12,46 +11,36 @@ use crate::{
 /// Every property that is always enabled, in the order in which they are checked.
 #[must_use]
 pub fn all() -> Vec<Box<dyn Property>> {
-    checkers().into_iter().map(alone).collect()
-}
-
-/// Gives a checker its own record of the cluster.
-pub(crate) fn alone(checker: Box<dyn Checker>) -> Box<dyn Property> {
-    Box::new(Standalone::new(checker))
-}
-
-/// The checkers of [`all`].
-pub(crate) fn checkers() -> Vec<Box<dyn Checker>> {
     vec![
-        Box::new(complete_roster::CompleteRosterChecker::default()),
+        Box::new(complete_roster::CompleteRoster::default()),
         Box::new(participant_floor::ParticipantFloor::default()),
         Box::new(round_numbers::RoundNumbers::default()),
-        Box::new(keystream_once::KeystreamOnceChecker::default()),
+        Box::new(keystream_once::KeystreamOnce::default()),
         Box::new(chain_of_records::ChainOfRecords::default()),
         Box::new(agreement::Agreement::default()),
-        Box::new(validity::ValidityChecker::default()),
-        Box::new(durability::DurabilityChecker::default()),
+        Box::new(validity::Validity::default()),
+        Box::new(durability::Durability::default()),
         Box::new(one_leader::OneLeader::default()),
         Box::new(anonymity::Anonymity::default()),
-        Box::new(receipts::ReceiptsChecker::default()),
-        Box::new(disclaimers::DisclaimersChecker::default()),
-        Box::new(fresh_keys::FreshKeysChecker::default()),
+        Box::new(receipts::Receipts::default()),
+        Box::new(disclaimers::Disclaimers::default()),
+        Box::new(fresh_keys::FreshKeys::default()),
         Box::new(slots::Slots::default()),
-        Box::new(votes::VotesChecker::default()),
+        Box::new(votes::Votes::default()),
         Box::new(authenticity::Authenticity::default()),
-        Box::new(manners::MannersChecker::default()),
+        Box::new(manners::Manners::default()),
         Box::new(admitted_images::AdmittedImages::default()),
-        Box::new(blame::BlameChecker::default()),
-        Box::new(participation::ParticipationChecker::default()),
-        Box::new(calm::CalmChecker::default()),
-        Box::new(consent::ConsentChecker::default()),
+        Box::new(blame::Blame::default()),
+        Box::new(participation::Participation::default()),
+        Box::new(calm::Calm::default()),
+        Box::new(consent::Consent::default()),
         Box::new(gauges::Gauges::default()),
-        Box::new(model::ModelChecker::default()),
-        Box::new(pace::PaceChecker::default()),
-        Box::new(links::LinksChecker::default()),
-        Box::new(reading::ReadingChecker::default()),
-        Box::new(status::StatusChecker::default()),
-        Box::new(access::AccessChecker::default()),
+        Box::new(model::Model::default()),
+        Box::new(pace::Pace::default()),
+        Box::new(links::Links::default()),
+        Box::new(reading::Reading::default()),
+        Box::new(status::Statuses::default()),
+        Box::new(access::Readership::default()),
     ]
 }
 
@@ -68,11 +57,7 @@ impl Named {
     /// The enabled properties, in the order in which they are checked.
     #[must_use]
     pub fn properties(self) -> Vec<Box<dyn Property>> {
-        self.checkers().into_iter().map(alone).collect()
-    }
-
-    pub(crate) fn checkers(self) -> Vec<Box<dyn Checker>> {
-        let mut properties: Vec<Box<dyn Checker>> = Vec::new();
+        let mut properties: Vec<Box<dyn Property>> = Vec::new();
         if let Some(below) = self.never_unblinded_below {
             properties.push(Box::new(never_unblinded::NeverUnblinded::new(below)));
         }

@@ -10,6 +10,7 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
+use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
 use crate::majority::Majority;
 use crate::observation::{Seen, Subject};
@@ -107,8 +108,8 @@ impl Property for ChainOfRecords {
         "chain"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        let is_forged = self.majority.has_forged(subject, seen);
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        let is_forged = self.majority.has_forged(seen, cluster);
         if let Seen::Started(start) = seen {
             self.started.insert(subject.node);
             self.shown.remove(&subject.node);
@@ -117,7 +118,7 @@ impl Property for ChainOfRecords {
             }
         }
         // A record that a Byzantine node has reported does not count as a predecessor.
-        if seen.begins() || subject.liar {
+        if seen.begins() || subject.is_byzantine {
             self.told.remove(&subject.node);
         }
         match seen.fact() {
@@ -136,11 +137,11 @@ impl Property for ChainOfRecords {
             Some(Fact::Restored { .. } | Fact::LogYielded { .. }) => {
                 self.told.remove(&subject.node);
             }
-            Some(Fact::LogStarted { log }) if !subject.liar => {
+            Some(Fact::LogStarted { log }) if !subject.is_byzantine => {
                 self.told.insert(subject.node, (*log, Round::default()));
             }
             // A round may be finalized while all servers restart, so that they report it only during replay.
-            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.liar => {
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.is_byzantine => {
                 self.missing |= !self.started.contains(&subject.node);
                 return self.judge(subject, end);
             }
@@ -165,7 +166,7 @@ impl Property for ChainOfRecords {
         }
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no record was reported together with its predecessor")
     }
 }

@@ -18,13 +18,16 @@ use zipnet_facts::Fact;
 use self::overlap::Overlap;
 use self::recovery::Recovery;
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Setting, Subject};
+
+/// A freeze of this length breaks all links of a node.
+const LONG_FREEZE: Duration = Duration::from_secs(15);
 
 /// The state of all nodes, including the effect of the observation that is being checked.
 ///
 /// A node is named by its [index](Subject::node), or by its identity where another node's report has only that.
 #[derive(Debug, Default)]
-pub(crate) struct Cluster {
+pub struct Cluster {
     is_simulated: bool,
     nodes: LiteMap<usize, NodeRecord>,
     recovery: Recovery,
@@ -37,13 +40,14 @@ pub(crate) struct Cluster {
     /// The faulty nodes whose faults do more than delay signatures, and when such a fault last began or ended.
     blocking: LiteSet<usize>,
     blocking_changed_at: Time,
-    /// The server that [`Seen::SignsLate`] has named since the last [`Seen::Hindered`].
-    signs_late: Option<usize>,
     has_had_tampering: bool,
 
     /// The identities that are or were Byzantine, and the servers among them.
     once_byzantine: BTreeSet<PeerId>,
     once_byzantine_servers: BTreeSet<PeerId>,
+    /// The identities whose keys the adversary has got, and those that have lost a disk.
+    exposed_keys: BTreeSet<PeerId>,
+    lost_disks: BTreeSet<PeerId>,
 }
 
 /// What is known of one node, across its processes.
@@ -65,6 +69,10 @@ struct NodeRecord {
     drifted_until: Option<Time>,
     /// When its monotonic clocks last resumed after they had stood still.
     clocks_resumed_at: Option<Time>,
+    /// Since when its process is frozen.
+    frozen_since: Option<Time>,
+    /// When its process last resumed after a freeze that breaks all links.
+    resumed_at: Option<Time>,
     /// How many faults tamper with its messages.
     tampering: u32,
 }
@@ -83,9 +91,9 @@ impl Cluster {
     }
 
     /// Takes an observation, before any property checks it.
-    pub(crate) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
+    pub fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         self.has_health_changed = false;
-        if subject.liar {
+        if subject.is_byzantine {
             self.once_byzantine.insert(subject.peer);
             if subject.role == Role::Server {
                 self.once_byzantine_servers.insert(subject.peer);
@@ -98,7 +106,8 @@ impl Cluster {
         }
 
         // A caller that has not declared a simulation shows it by what only a simulation can observe.
-        self.is_simulated |= matches!(seen, Seen::Drawn(_) | Seen::Paces { .. });
+        self.is_simulated |=
+            matches!(seen, Seen::Internal(Internal::Drawn(_)) | Seen::Setting(Setting::RoundTiming { .. }));
 
         self.overlap.see(now, seen, self.has_faulty_node());
         self.update_node(now, subject, seen);
@@ -112,8 +121,8 @@ impl Cluster {
 
     fn update_node(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         let node = self.nodes.entry(subject.node).or_default();
-        if node.is_byzantine != subject.liar {
-            node.is_byzantine = subject.liar;
+        if node.is_byzantine != subject.is_byzantine {
+            node.is_byzantine = subject.is_byzantine;
             node.honesty_changed_at = Some(now);
         }
 
@@ -122,21 +131,30 @@ impl Cluster {
                 node.peer = subject.peer;
                 node.is_running = true;
                 node.started_at = now;
+                (node.frozen_since, node.resumed_at) = (None, None);
             }
+            Seen::Fault(Fault::Paused { over: false }) => node.frozen_since = Some(now),
+            Seen::Fault(Fault::Paused { over: true }) => {
+                if node.frozen_since.take().is_some_and(|since| now.since(since) >= LONG_FREEZE) {
+                    node.resumed_at = Some(now);
+                }
+            }
+            Seen::Fault(Fault::Deviates | Fault::LeaksKey) => _ = self.exposed_keys.insert(subject.peer),
+            Seen::Fault(Fault::DiskLost) => _ = self.lost_disks.insert(subject.peer),
             Seen::Killed => {
                 node.is_running = false;
                 node.connections_recovered_at = now.after(grace::BROKEN_CONNECTION);
             }
             Seen::Exited { .. } | Seen::Fact(Fact::Departing) => node.is_running = false,
-            Seen::Drifts { over } => {
+            Seen::Fault(Fault::Drifts { over }) => {
                 node.peer = subject.peer;
                 node.drifted_until = Some(if over { now } else { Time::NEVER });
             }
-            Seen::ClocksStood { .. } => {
+            Seen::Fault(Fault::ClocksStood { .. }) => {
                 node.peer = subject.peer;
                 node.clocks_resumed_at = Some(now);
             }
-            Seen::Tampers { over } => {
+            Seen::Fault(Fault::Tampers { over }) => {
                 node.tampering = node.tampering.saturating_add_signed(if over { -1 } else { 1 });
                 self.has_had_tampering = true;
             }
@@ -146,14 +164,11 @@ impl Cluster {
 
     fn update_faults(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
-            Seen::SignaturesDelayed { over } => {
+            Seen::Fault(Fault::SignaturesDelayed { over }) => {
                 self.change_fault(now, subject, FaultScope::SigningRecords, over)
             }
-            Seen::SignsLate => self.signs_late = Some(subject.node),
-            Seen::Hindered { over } => {
-                let is_announced = self.signs_late.take() == Some(subject.node);
-                let scope = if is_announced { FaultScope::SigningRecords } else { FaultScope::Anything };
-                self.change_fault(now, subject, scope, over);
+            Seen::Fault(Fault::Changed { over }) => {
+                self.change_fault(now, subject, FaultScope::Anything, over)
             }
             // A restarted node may have another identity.
             Seen::Started(_) => {
@@ -215,6 +230,20 @@ impl Cluster {
         self.node(node).is_byzantine
     }
 
+    pub(crate) fn was_ever_byzantine(&self, node: usize) -> bool {
+        self.node(node).honesty_changed_at.is_some()
+    }
+
+    /// Whether the adversary has this identity key, although the node itself may be honest.
+    pub(crate) fn is_key_exposed(&self, peer: &PeerId) -> bool {
+        self.exposed_keys.contains(peer)
+    }
+
+    /// Whether a server may have signed two records of one round, because it was Byzantine or has lost its state.
+    pub(crate) fn may_have_equivocated(&self, server: &PeerId) -> bool {
+        self.once_byzantine.contains(server) || self.lost_disks.contains(server)
+    }
+
     pub(crate) fn has_had_byzantine_node(&self) -> bool {
         !self.once_byzantine.is_empty()
     }
@@ -233,6 +262,11 @@ impl Cluster {
 impl Cluster {
     pub(crate) fn is_faulty(&self, node: usize) -> bool {
         self.faulty.contains_key(&node)
+    }
+
+    /// When a node's process last resumed after a freeze that has broken all its links.
+    pub(crate) fn resumed_at(&self, node: usize) -> Option<Time> {
+        self.node(node).resumed_at
     }
 
     pub(crate) fn is_peer_faulty(&self, peer: &PeerId) -> bool {
@@ -364,15 +398,15 @@ mod tests {
         let now = Time::default();
         let later = now.after(RECOVERY);
         assert!(!cluster.was_faulty_within(server.node, RECOVERY, now));
-        cluster.see(now, &server, Seen::Hindered { over: false });
+        cluster.see(now, &server, Seen::Fault(Fault::Changed { over: false }));
         assert!(cluster.has_health_changed());
-        cluster.see(now, &server, Seen::Hindered { over: false });
+        cluster.see(now, &server, Seen::Fault(Fault::Changed { over: false }));
         assert!(!cluster.has_health_changed(), "it is not the first one");
         assert!(
             cluster.has_faulty_node() && cluster.has_faulty_server() && cluster.is_peer_faulty(&server.peer)
         );
         assert!(cluster.was_faulty_within(server.node, RECOVERY, later));
-        cluster.see(later, &server, Seen::Hindered { over: true });
+        cluster.see(later, &server, Seen::Fault(Fault::Changed { over: true }));
         assert!(cluster.has_health_changed());
         assert!(!cluster.has_faulty_node() && cluster.was_faulty_within(server.node, RECOVERY, later));
         assert!(!cluster.was_faulty_within(server.node, RECOVERY, later.after(RECOVERY)));
@@ -383,7 +417,7 @@ mod tests {
         let mut cluster = Cluster::default();
         let client = subject("client-1");
         let now = Time::default();
-        cluster.see(now, &client, Seen::Hindered { over: false });
+        cluster.see(now, &client, Seen::Fault(Fault::Changed { over: false }));
         cluster.see(now, &Subject { peer: peer("new"), ..subject("client-1") }, started());
         assert!(
             cluster.is_peer_faulty(&peer("new"))
@@ -398,27 +432,24 @@ mod tests {
         let server = subject("server-1");
         let now = Time::default();
         assert!(!cluster.is_benign());
-        cluster.see(now, &server, Seen::Paces { period: RECOVERY, deadline: RECOVERY });
+        cluster.see(
+            now,
+            &server,
+            Seen::Setting(Setting::RoundTiming { period: RECOVERY, deadline: RECOVERY }),
+        );
         assert!(cluster.is_benign());
-        cluster.see(now, &Subject { liar: true, ..server }, started());
+        cluster.see(now, &Subject { is_byzantine: true, ..server }, started());
         assert!(!cluster.is_benign());
     }
 
     #[test]
     fn late_signatures_are_a_fault_that_blocks_no_records() {
-        let explicit = [Seen::SignaturesDelayed { over: false }];
-        let announced = [Seen::SignsLate, Seen::Hindered { over: false }];
-        for observations in [&explicit[..], &announced] {
-            let mut cluster = Cluster::simulated();
-            let server = subject("server-1");
-            for seen in observations {
-                cluster.see(Time(1), &server, *seen);
-            }
-            assert!(cluster.is_faulty(server.node));
-            assert_eq!(cluster.records_flow_since(), Time::default());
+        let (mut cluster, server) = (Cluster::simulated(), subject("server-1"));
+        cluster.see(Time(1), &server, Seen::Fault(Fault::SignaturesDelayed { over: false }));
+        assert!(cluster.is_faulty(server.node));
+        assert_eq!(cluster.records_flow_since(), Time::default());
 
-            cluster.see(Time(2), &server, Seen::Hindered { over: false });
-            assert_eq!(cluster.records_flow_since(), Time::NEVER);
-        }
+        cluster.see(Time(2), &server, Seen::Fault(Fault::Changed { over: false }));
+        assert_eq!(cluster.records_flow_since(), Time::NEVER);
     }
 }

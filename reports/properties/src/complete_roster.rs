@@ -10,17 +10,13 @@ use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Subject};
+use crate::property::Property;
 
-standalone! {
-    /// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
-    pub struct CompleteRoster(CompleteRosterChecker);
-}
-
+/// Checks each finalized round against its roster. A partial made for another header or aggregate does not count.
 #[derive(Debug, Default)]
-pub(crate) struct CompleteRosterChecker {
+pub(crate) struct CompleteRoster {
     /// By server: its open round.
     open: LiteMap<usize, Open>,
     /// By server: records that lack signatures.
@@ -53,7 +49,7 @@ struct Open {
     partials: BTreeSet<PeerId>,
 }
 
-impl CompleteRosterChecker {
+impl CompleteRoster {
     fn see_partial(
         &mut self,
         subject: &Subject,
@@ -65,7 +61,7 @@ impl CompleteRosterChecker {
         let Some(open) = self.open.get_mut(&subject.node) else { return Ok(()) };
         open.partials.insert(*server);
         let counts = open.header == *header && open.aggregate.is_none_or(|applied| applied == *aggregate);
-        if counts || subject.liar {
+        if counts || subject.is_byzantine {
             return Ok(());
         }
         Err(format!("{} counted a partial that was made for another header or aggregate", subject.name))
@@ -143,7 +139,7 @@ impl CompleteRosterChecker {
     }
 }
 
-impl Checker for CompleteRosterChecker {
+impl Property for CompleteRoster {
     fn name(&self) -> &'static str {
         "complete-roster"
     }
@@ -157,7 +153,7 @@ impl Checker for CompleteRosterChecker {
         if misses {
             self.open.remove(&subject.node);
         }
-        if misses || matches!(seen, Seen::Exited { .. } | Seen::Killed | Seen::DiskLost) {
+        if misses || matches!(seen, Seen::Exited { .. } | Seen::Killed | Seen::Fault(Fault::DiskLost)) {
             self.interrupt(now, subject, matches!(seen, Seen::Started(_)));
         }
         // Its signatures may not get through while the fault lasts.
@@ -177,11 +173,11 @@ impl Checker for CompleteRosterChecker {
             Some(Fact::PartialApplied { header, aggregate, server, .. }) => {
                 return self.see_partial(subject, header, aggregate, server);
             }
-            Some(Fact::RoundFinalized { end }) if !subject.liar => {
+            Some(Fact::RoundFinalized { end }) if !subject.is_byzantine => {
                 self.see_end(subject, end)?;
                 return self.await_signatures(subject, end, cluster);
             }
-            Some(Fact::RoundApplied { end }) if !subject.liar => return self.see_end(subject, end),
+            Some(Fact::RoundApplied { end }) if !subject.is_byzantine => return self.see_end(subject, end),
             Some(Fact::RecordConfirmed { record, .. }) => {
                 if let Some(unsigned) = self.unsigned.get_mut(&subject.node) {
                     unsigned.retain(|other| other.record != *record);

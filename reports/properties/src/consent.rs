@@ -13,22 +13,18 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Setting, Subject};
+use crate::property::Property;
 
-standalone! {
-    /// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
-    ///
-    /// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
-    /// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
-    /// in ascending rounds.
-    pub struct Consent(ConsentChecker);
-}
-
+/// Checks the premise of `anonymity`: that the client could count on an honest server in the roster.
+///
+/// Every server must have signed the header, and the roster must contain the client's pins. Unless the client has a
+/// server floor, the roster may shrink only by servers that have announced their retirement. The client must also seal
+/// in ascending rounds.
 #[derive(Debug, Default)]
-pub(crate) struct ConsentChecker {
+pub(crate) struct Consent {
     clients: LiteMap<usize, Client>,
     /// Each header with each server that has signed it.
     signed: BTreeSet<Fingerprint>,
@@ -48,7 +44,7 @@ struct Client {
     sealed: LiteMap<LogId, Round>,
 }
 
-impl ConsentChecker {
+impl Consent {
     fn sealed(&mut self, node: usize, mixed: &Mixed<'_>, cluster: &Cluster) -> Result<(), String> {
         let (client, header) = (self.clients.entry(node).or_default(), mixed.header);
         let roster: BTreeSet<_> = header.servers.iter().map(|server| server.peer).collect();
@@ -76,7 +72,7 @@ impl ConsentChecker {
     }
 }
 
-impl Checker for ConsentChecker {
+impl Property for Consent {
     fn name(&self) -> &'static str {
         "consent"
     }
@@ -87,12 +83,14 @@ impl Checker for ConsentChecker {
                 let has_floor = start.server_floor.is_some();
                 self.clients.insert(subject.node, Client { has_floor, ..Client::default() });
             }
-            (Seen::Insists { pins }, _) => self.clients.entry(subject.node).or_default().pins = pins.clone(),
+            (Seen::Setting(Setting::Pins { pins }), _) => {
+                self.clients.entry(subject.node).or_default().pins = pins.clone()
+            }
             (Seen::Step(Step::Pinned(pins)), _) => {
                 let client = self.clients.entry(subject.node).or_default();
                 (client.pins, client.has_floor) = (pins.servers.iter().copied().collect(), true);
             }
-            (Seen::Step(Step::Took { effects, .. }), _) if !subject.liar => {
+            (Seen::Step(Step::Took { effects, .. }), _) if !subject.is_byzantine => {
                 for effect in effects.iter() {
                     if let Effect::Work(Job::Seal { header, .. } | Job::SealCoded { header, .. }) = effect {
                         let client = self.clients.entry(subject.node).or_default();
@@ -100,7 +98,9 @@ impl Checker for ConsentChecker {
                     }
                 }
             }
-            (Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { .. }, .. }), _) if !subject.liar => {
+            (Seen::Internal(Internal::Mixed(mixed @ Mixed { what: Mixture::Envelope { .. }, .. })), _)
+                if !subject.is_byzantine =>
+            {
                 self.cases += 1;
                 let judged = self.sealed(subject.node, mixed, cluster);
                 return judged
@@ -142,8 +142,8 @@ mod tests {
     use super::*;
 
     /// The property after these servers have signed the headers of rounds 1 and 2.
-    fn signed_by(servers: &[&str]) -> Judge<ConsentChecker> {
-        let mut judge = Judge::new(ConsentChecker::default());
+    fn signed_by(servers: &[&str]) -> Judge<Consent> {
+        let mut judge = Judge::new(Consent::default());
         for (server, round) in servers.iter().flat_map(|server| [(server, 1), (server, 2)]) {
             judge
                 .fact(server, Fact::HeaderSigned { round: Round(round), header: header_digest(round, 1) })
@@ -165,7 +165,7 @@ mod tests {
     fn a_client_keeps_to_its_pins() {
         for (pin, holds) in [("server-1", true), ("server-3", false)] {
             let mut judge = signed_by(&["server-1", "server-2"]);
-            judge.see("client-1", Seen::Insists { pins: &[peer(pin)].into() }).unwrap();
+            judge.see("client-1", Seen::Setting(Setting::Pins { pins: &[peer(pin)].into() })).unwrap();
             assert_eq!(judge.envelope("client-1", 2, Some(b"a")).is_ok(), holds, "{pin}");
         }
     }

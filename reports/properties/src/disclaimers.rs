@@ -7,25 +7,21 @@
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
 use crate::observation::{Seen, Subject};
+use crate::property::Property;
 use crate::recent::Recent;
 
-standalone! {
-    /// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
-    pub struct Disclaimers(DisclaimersChecker);
-}
-
+/// Compares each server's disclaimers with its partials. A disclaimer binds the server across restarts.
 #[derive(Debug, Default)]
-pub(crate) struct DisclaimersChecker {
+pub(crate) struct Disclaimers {
     /// By server and header: whether it has made a partial, and whether it has disclaimed the round.
     said: Recent<Fingerprint, (bool, bool)>,
     cases: u64,
 }
 
-impl Checker for DisclaimersChecker {
+impl Property for Disclaimers {
     fn name(&self) -> &'static str {
         "disclaimers"
     }
@@ -46,7 +42,7 @@ impl Checker for DisclaimersChecker {
         let (has_made, has_disclaimed) = self.said.entry(fingerprint(&[&server.0, &header.0])).or_default();
         *has_made |= is_partial;
         *has_disclaimed |= !is_partial;
-        if subject.liar || !(*has_made && *has_disclaimed) {
+        if subject.is_byzantine || !(*has_made && *has_disclaimed) {
             Ok(())
         } else if server == subject.peer {
             Err(format!("{} has disclaimed {round} and made a partial in it", subject.name))

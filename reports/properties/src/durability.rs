@@ -8,18 +8,14 @@ use zipnet_core::types::id::{PeerId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Subject};
+use crate::property::Property;
 
-standalone! {
-    /// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
-    pub struct Durability(DurabilityChecker);
-}
-
+/// Checks that a server with an intact disk restarts with every log entry that it has acknowledged, and its last vote.
 #[derive(Debug, Default)]
-pub(crate) struct DurabilityChecker {
+pub(crate) struct Durability {
     store: LiteMap<PeerId, StoreId>,
     /// The last entry that each store has acknowledged. Indexes start at zero, so `None` differs from `Some(0)`.
     acknowledged: LiteMap<(PeerId, StoreId), Option<u64>>,
@@ -32,7 +28,7 @@ pub(crate) struct DurabilityChecker {
     cases: u64,
 }
 
-impl DurabilityChecker {
+impl Durability {
     fn acknowledge(&mut self, peer: PeerId, change: impl FnOnce(Option<u64>) -> Option<u64>) {
         let Some(store) = self.store.get(&peer) else { return };
         let acknowledged = self.acknowledged.entry((peer, *store)).or_default();
@@ -40,19 +36,19 @@ impl DurabilityChecker {
     }
 }
 
-impl Checker for DurabilityChecker {
+impl Property for Durability {
     fn name(&self) -> &'static str {
         "durability"
     }
 
     fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
         let peer = subject.peer;
-        if let Seen::DiskLost = seen {
+        if let Seen::Fault(Fault::DiskLost) = seen {
             self.acknowledged.retain(|(owner, _), _| *owner != peer);
             self.lost.extend(self.store.remove(&peer).map(|store| (peer, store)));
         }
         // Otherwise it would take that id again after losing its databases, and could vote twice in a term.
-        if let Seen::Founds { is_recorded: false } = seen {
+        if let Seen::Internal(Internal::Founds { is_recorded: false }) = seen {
             return Err(format!(
                 "{} uses its store id as a founder, but has not stored that it does",
                 subject.name
@@ -195,7 +191,7 @@ mod tests {
         let mut judge = Judge::new(Durability::default());
         judge.fact("server-1", opened(None)).expect("empty");
         judge.fact("server-1", appended(5)).expect("entries");
-        judge.see("server-1", Seen::DiskLost).expect("a wiped disk");
+        judge.see("server-1", Seen::Fault(Fault::DiskLost)).expect("a wiped disk");
         let fresh = Fact::Opened { store: StoreId(2), last_log: None, term: 1 };
         judge.fact("server-1", fresh).expect("empty again, as another store");
     }
@@ -204,7 +200,7 @@ mod tests {
     fn a_store_does_not_come_back_after_its_disk_was_lost() {
         let mut judge = Judge::new(Durability::default());
         judge.fact("server-1", opened(None)).expect("empty");
-        judge.see("server-1", Seen::DiskLost).expect("a wiped disk");
+        judge.see("server-1", Seen::Fault(Fault::DiskLost)).expect("a wiped disk");
         judge.fact("server-1", opened(None)).expect_err("it has forgotten its vote");
     }
 

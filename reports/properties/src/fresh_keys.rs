@@ -11,21 +11,17 @@ use zipnet_core::checks::Mixed;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::types::time::Time;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Subject};
+use crate::property::Property;
 
 /// The grace period for work that began before its key expired.
 const WORK: Duration = Duration::from_secs(5);
 
-standalone! {
-    /// Checks the uniqueness and age of round keys. A key that reappears was stored, or derived from a longer-lived secret.
-    /// A key that is never replaced exposes every round since it was generated.
-    pub struct FreshKeys(FreshKeysChecker);
-}
-
+/// Checks the uniqueness and age of round keys. A key that reappears was stored, or derived from a longer-lived secret.
+/// A key that is never replaced exposes every round since it was generated.
 #[derive(Debug, Default)]
-pub(crate) struct FreshKeysChecker {
+pub(crate) struct FreshKeys {
     /// The node that generated each key, and when.
     drawn: BTreeMap<PublicKey, (String, Time)>,
     /// When each node's newest key was generated, and how long any of its keys may be used.
@@ -34,7 +30,7 @@ pub(crate) struct FreshKeysChecker {
     pads: Vec<[u8; Mixed::HEAD]>,
 }
 
-impl Checker for FreshKeysChecker {
+impl Property for FreshKeys {
     fn name(&self) -> &'static str {
         "fresh-keys"
     }
@@ -44,7 +40,7 @@ impl Checker for FreshKeysChecker {
             Seen::Started(start) => {
                 self.ages.insert(subject.node, (now, start.key_age_max));
             }
-            Seen::Drawn(key) => {
+            Seen::Internal(Internal::Drawn(key)) => {
                 if let Some((drawn, _)) = self.ages.get_mut(&subject.node) {
                     *drawn = now;
                 }
@@ -55,10 +51,12 @@ impl Checker for FreshKeysChecker {
                     ));
                 }
             }
-            Seen::PadsGuessed(guess) if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) => {
+            Seen::Fault(Fault::PadsGuessed(guess))
+                if guess.pads.iter().any(|(_, pad)| self.pads.contains(pad)) =>
+            {
                 return Err(format!("a pad of {} can be computed without its round key", subject.name));
             }
-            Seen::Mixed(mixed) => {
+            Seen::Internal(Internal::Mixed(mixed)) => {
                 self.pads = mixed.pads.iter().map(|(_, pad)| *pad).collect();
                 // A node may hold two keys, so a newer one does not show that the older one is out of use.
                 let used =
@@ -103,12 +101,14 @@ mod tests {
         let mut judge = Judge::new(FreshKeys::default());
         assert!(judge.cannot_tell().is_some());
         let [first, second] = [1, 2].map(|byte| PublicKey([byte; 32]));
-        judge.see("client-1", Seen::Drawn(&first)).expect("the first one");
-        judge.see("client-1", Seen::Drawn(&second)).expect("the next one");
+        judge.see("client-1", Seen::Internal(Internal::Drawn(&first))).expect("the first one");
+        judge.see("client-1", Seen::Internal(Internal::Drawn(&second))).expect("the next one");
         assert_eq!(judge.cannot_tell(), None);
         judge.see("client-1", started()).expect("another process");
-        judge.see("client-1", Seen::Drawn(&first)).expect_err("that of the process before");
-        judge.see("client-2", Seen::Drawn(&second)).expect_err("that of another client");
+        judge
+            .see("client-1", Seen::Internal(Internal::Drawn(&first)))
+            .expect_err("that of the process before");
+        judge.see("client-2", Seen::Internal(Internal::Drawn(&second))).expect_err("that of another client");
     }
 
     #[test]
@@ -116,17 +116,25 @@ mod tests {
         let mut judge = Judge::new(FreshKeys::default());
         let start = Start { key_age_max: Some(Duration::from_secs(60)), ..Start::default() };
         judge.see("client-1", Seen::Started(start)).expect("a process");
-        judge.see("client-1", Seen::Drawn(&PublicKey([1; 32]))).expect("its key");
+        judge.see("client-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("its key");
         let seal = |judge: &mut Judge<FreshKeys>, key| {
             let (header, what) = (&header(1, 1), Mixture::Envelope { payload: None });
             let (peer, key, digest) = (peer("client-1"), Some(PublicKey([key; 32])), header.digest());
             judge.see(
                 "client-1",
-                Seen::Mixed(&Mixed { peer, key, header, digest, what, pads: &[], body: &[] }),
+                Seen::Internal(Internal::Mixed(&Mixed {
+                    peer,
+                    key,
+                    header,
+                    digest,
+                    what,
+                    pads: &[],
+                    body: &[],
+                })),
             )
         };
         judge.pass(Duration::from_secs(60));
-        judge.see("client-1", Seen::Drawn(&PublicKey([2; 32]))).expect("its next key");
+        judge.see("client-1", Seen::Internal(Internal::Drawn(&PublicKey([2; 32])))).expect("its next key");
         seal(&mut judge, 1).expect("at the last moment");
         judge.pass(Duration::from_secs(60));
         seal(&mut judge, 1).expect_err("the next key does not prolong it");

@@ -10,7 +10,8 @@ use litemap::LiteMap;
 use zipnet_core::types::time::Time;
 
 use self::counters::Counters;
-use crate::observation::{Seen, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Answer, Fault, Seen, Setting, Subject};
 use crate::property::Property;
 
 /// A gauge may lag for a moment, but not for this many seconds.
@@ -33,30 +34,30 @@ impl Property for Gauges {
         "gauges"
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         // A frozen process is not read, so two readings around a freeze say nothing about the time between them.
-        if seen.begins() || matches!(seen, Seen::Paused { over: true }) {
+        if seen.begins() || matches!(seen, Seen::Fault(Fault::Paused { over: true })) {
             self.wrong.retain(|(node, _), _| *node != subject.node);
         }
-        if let (Seen::Misreports(what), false) = (seen, subject.liar) {
+        if let (Seen::Answer(Answer::Impossible(what)), false) = (seen, subject.is_byzantine) {
             return Err(format!("{} answers a query with {what}", subject.name));
         }
-        self.is_byzantine |= subject.liar || matches!(seen, Seen::Deviates);
+        self.is_byzantine |= subject.is_byzantine || matches!(seen, Seen::Fault(Fault::Deviates));
         if let Some(counters) = self.counters.get_mut(&subject.node) {
             counters.noise.see(seen, self.is_byzantine);
         }
         match (seen, self.counters.get_mut(&subject.node)) {
-            (Seen::Configured(config), _) => {
+            (Seen::Setting(Setting::Config(config)), _) => {
                 _ = self.counters.insert(subject.node, Counters::new(now, config))
             }
             (Seen::Started(_), _) => _ = self.counters.remove(&subject.node),
             (Seen::Fact(fact), Some(counters)) => counters.see(now, subject.peer, fact),
-            (Seen::Scraped(page), Some(counters)) => {
+            (Seen::Answer(Answer::Scraped(page)), Some(counters)) => {
                 counters.check(now, page).map_err(|text| format!("{} {text}", subject.name))?;
             }
             _ => {}
         }
-        let Seen::Gauge { name, shown, held } = seen else { return Ok(()) };
+        let Seen::Answer(Answer::Gauge { name, shown, held }) = seen else { return Ok(()) };
         self.cases += 1;
         if shown == held {
             self.wrong.remove(&(subject.node, name));
@@ -80,7 +81,7 @@ impl Property for Gauges {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no gauge was compared")
     }
 }
@@ -98,7 +99,7 @@ mod tests {
         assert!(judge.cannot_tell().is_some());
         let mut read = |shown, held| {
             judge.pass(Duration::from_secs(LAG_S));
-            judge.see("server-1", Seen::Gauge { name: "clients", shown, held })
+            judge.see("server-1", Seen::Answer(Answer::Gauge { name: "clients", shown, held }))
         };
         for (shown, held) in [(1, 2), (2, 2), (2, 2), (2, 3)] {
             read(shown, held).expect("it follows");
@@ -108,14 +109,16 @@ mod tests {
 
     #[test]
     fn the_lag_is_measured_from_the_end_of_a_freeze() {
-        let (mut judge, wrong) =
-            (Judge::new(Gauges::default()), Seen::Gauge { name: "leader", shown: 0, held: 1 });
+        let (mut judge, wrong) = (
+            Judge::new(Gauges::default()),
+            Seen::Answer(Answer::Gauge { name: "leader", shown: 0, held: 1 }),
+        );
         judge.see("server-1", wrong).expect("it lags");
         judge.pass(Duration::from_secs(LAG_S));
-        judge.see("server-1", Seen::Paused { over: true }).expect("it resumes");
+        judge.see("server-1", Seen::Fault(Fault::Paused { over: true })).expect("it resumes");
         judge.see("server-1", wrong).expect("it may have been right in between");
         judge.pass(Duration::from_secs(LAG_S));
-        judge.see("server-1", Seen::Hindered { over: true }).expect("another fault ends");
+        judge.see("server-1", Seen::Fault(Fault::Changed { over: true })).expect("another fault ends");
         judge.see("server-1", wrong).expect_err("it is stuck");
     }
 }

@@ -12,7 +12,8 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Level};
 use zipnet_reports_format::{Related, Seconds};
 
-use crate::observation::{Seen, Start, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Fault, Internal, Seen, Setting, Start, Subject};
 use crate::property::Property;
 
 /// How many observations are kept: about half an hour of a small instance.
@@ -66,16 +67,22 @@ impl History {
             }
             Seen::Started(start) => What::Started(start),
             Seen::Killed => What::Other(Seen::Killed, "is killed or loses power"),
-            Seen::DiskLost => What::Other(Seen::DiskLost, "loses its disk"),
-            Seen::Deviates => What::Other(Seen::Deviates, "turns Byzantine"),
+            Seen::Fault(Fault::DiskLost) => What::Other(Seen::Fault(Fault::DiskLost), "loses its disk"),
+            Seen::Fault(Fault::Deviates) => What::Other(Seen::Fault(Fault::Deviates), "turns Byzantine"),
             Seen::Exited { code } => What::Other(Seen::Exited { code }, "exits"),
-            Seen::Hindered { over } | Seen::SignaturesDelayed { over } => {
-                What::Other(Seen::Hindered { over }, if over { "a fault ends" } else { "a fault begins" })
+            Seen::Fault(Fault::Changed { over }) | Seen::Fault(Fault::SignaturesDelayed { over }) => {
+                What::Other(
+                    Seen::Fault(Fault::Changed { over }),
+                    if over { "a fault ends" } else { "a fault begins" },
+                )
             }
-            Seen::Paces { period, deadline } => {
-                What::Other(Seen::Paces { period, deadline }, "reads its round period and deadline")
+            Seen::Setting(Setting::RoundTiming { period, deadline }) => What::Other(
+                Seen::Setting(Setting::RoundTiming { period, deadline }),
+                "reads its round period and deadline",
+            ),
+            Seen::Internal(Internal::OpensRepeat(round)) => {
+                What::Other(Seen::Internal(Internal::OpensRepeat(round)), "opens a repeat")
             }
-            Seen::OpensRepeat(round) => What::Other(Seen::OpensRepeat(round), "opens a repeat"),
             _ => return,
         };
         self.keep(event, at, subject, Arc::new(what));
@@ -103,8 +110,12 @@ impl History {
     ) -> Vec<Related> {
         let violates = |those: &[&Observation]| {
             let Some(mut property) = fresh() else { return false };
-            let mut show =
-                |it: &&Observation| property.see(it.at, &self.subjects[it.subject], it.seen()).err();
+            let mut cluster = Cluster::default();
+            let mut show = |it: &&Observation| {
+                let subject = &self.subjects[it.subject];
+                cluster.see(it.at, subject, it.seen());
+                property.see(it.at, subject, it.seen(), &cluster).err()
+            };
             let Some((last, earlier)) = those.split_last() else { return false };
             earlier.iter().find_map(&mut show).is_none() && show(last).is_some_and(|found| found == detail)
         };
@@ -123,7 +134,7 @@ impl History {
         // No property needs the crash between two votes, but it explains the second vote.
         let nodes: Vec<_> = about.iter().map(|it| (self.subjects[it.subject].node, it.event)).collect();
         let crashes = self.kept.iter().filter(|it| {
-            matches!(*it.what, What::Other(Seen::Killed | Seen::DiskLost, _))
+            matches!(*it.what, What::Other(Seen::Killed | Seen::Fault(Fault::DiskLost), _))
                 && nodes.iter().any(|(node, event)| is_at(it, *node) && *event < it.event)
         });
         about.extend(crashes.rev().take(LAST_LINES));
@@ -181,7 +192,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 impl Observation {
     fn is_setup(&self) -> bool {
         match *self.what {
-            What::Other(Seen::Paces { .. }, _) => true,
+            What::Other(Seen::Setting(Setting::RoundTiming { .. }), _) => true,
             What::Started(_) => self.at == Time::default(),
             What::Fact(_) | What::Other(..) => false,
         }

@@ -10,22 +10,18 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Subject};
+use crate::property::Property;
 use crate::recent::Recent;
 
-standalone! {
-    /// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
-    /// fresh nonce. That suffices because a pad is a function of client, server and header.
-    ///
-    /// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
-    pub struct KeystreamOnce(KeystreamOnceChecker);
-}
-
+/// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
+/// fresh nonce. That suffices because a pad is a function of client, server and header.
+///
+/// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
 #[derive(Debug, Default)]
-pub(crate) struct KeystreamOnceChecker {
+pub(crate) struct KeystreamOnce {
     /// By client: the headers under which its process has sealed.
     sealed: LiteMap<usize, BTreeSet<Digest>>,
     /// By client and header: the hash of the first vector.
@@ -36,7 +32,7 @@ pub(crate) struct KeystreamOnceChecker {
     cases: u64,
 }
 
-impl KeystreamOnceChecker {
+impl KeystreamOnce {
     /// Whether the server has unblinded another aggregate under this header.
     fn is_second(&mut self, server: PeerId, header: &Digest, aggregate: &Digest) -> bool {
         self.cases += 1;
@@ -80,7 +76,7 @@ fn repeats_itself(vector: &[u8]) -> bool {
     blocks.any(|block| block == 0 || Some(block) == first) || vector.ends_with(&[0; 8])
 }
 
-impl Checker for KeystreamOnceChecker {
+impl Property for KeystreamOnce {
     fn name(&self) -> &'static str {
         "keystream-once"
     }
@@ -90,10 +86,10 @@ impl Checker for KeystreamOnceChecker {
         if seen.begins() || seen.is_gap() {
             self.sealed.remove(&subject.node);
         }
-        if subject.liar {
+        if subject.is_byzantine {
             return Ok(());
         }
-        if let Seen::Mixed(mixed) = seen {
+        if let Seen::Internal(Internal::Mixed(mixed)) = seen {
             return self.see_mixed(subject, mixed);
         }
         match seen.fact() {

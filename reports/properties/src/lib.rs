@@ -16,7 +16,6 @@
 //! | `observation` | [`Seen`], the input of every property |
 //! | `property` | the trait [`Property`] |
 //! | `cluster` | who runs, who is faulty or Byzantine, and every grace period with its reason |
-//! | `checker` | lends that record to a property |
 //! | `catalog` | the list of [`all`] properties |
 //! | `watch` | [`Watch`], which runs them over one stream of observations |
 //! | [`history`] | finds the events behind a violation |
@@ -72,7 +71,6 @@ pub mod blame;
 pub mod calm;
 mod catalog;
 pub mod chain_of_records;
-mod checker;
 mod cluster;
 pub mod complete_roster;
 pub mod consent;
@@ -114,6 +112,7 @@ mod sample;
 mod tests;
 
 pub use self::catalog::{Named, all};
-pub use self::observation::{Seen, Start, Subject};
+pub use self::cluster::Cluster;
+pub use self::observation::{Answer, Fault, Internal, Request, Seen, Setting, Start, Subject};
 pub use self::property::{Property, sentence};
 pub use self::watch::{Violation, Watch};

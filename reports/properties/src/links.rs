@@ -19,19 +19,15 @@ use zipnet_core::types::time::Time;
 use self::delivery::Delivery;
 use self::dialing::Dialing;
 use self::nodes::{Nodes, Processes};
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 const CHECKED_EVERY: Duration = Duration::from_millis(200);
 
-standalone! {
-    /// Checks dialing and delivery between honest nodes. Only a simulation can check this, because it sees every fault.
-    pub struct Links(LinksChecker);
-}
-
+/// Checks dialing and delivery between honest nodes. Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
-pub(crate) struct LinksChecker {
+pub(crate) struct Links {
     processes: Processes,
     dialing: Dialing,
     delivery: Delivery,
@@ -39,7 +35,7 @@ pub(crate) struct LinksChecker {
     rule: &'static str,
 }
 
-impl Checker for LinksChecker {
+impl Property for Links {
     fn name(&self) -> &'static str {
         "links"
     }

@@ -17,10 +17,10 @@ use zipnet_facts::{Fact, Refusal};
 
 use self::conflicts::Conflicts;
 use self::handshakes::Handshakes;
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Setting, Subject};
+use crate::property::Property;
 
 /// The rejections that can occur between honest nodes: the kind of message, the reason, and how it happens.
 const EXPLAINED: [(&str, &str, &str); 11] = [
@@ -40,14 +40,10 @@ const EXPLAINED: [(&str, &str, &str); 11] = [
 /// A server that is catching up on membership changes occasionally rejects a request, and accepts the next one.
 const CONTRADICTIONS_MAX: u32 = 5;
 
-standalone! {
-    /// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
-    /// asks another peer.
-    pub struct Manners(MannersChecker);
-}
-
+/// Checks each rejection and each link. A wrong rejection is otherwise rarely noticed, because the sender retries or
+/// asks another peer.
 #[derive(Debug, Default)]
-pub(crate) struct MannersChecker {
+pub(crate) struct Manners {
     /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
     /// The logs that were started. In a simulation these are all.
@@ -67,7 +63,7 @@ pub(crate) struct MannersChecker {
     cases: u64,
 }
 
-impl MannersChecker {
+impl Manners {
     /// A node with a drifting clock and its peers disagree about rates.
     fn drifts(peer: &PeerId, now: Time, cluster: &Cluster) -> bool {
         cluster
@@ -78,7 +74,8 @@ impl MannersChecker {
     /// Checks that a completed handshake has joined nodes of the same instance and committee.
     fn linked(&mut self, subject: &Subject, peer: &PeerId) -> Result<(), String> {
         self.cases += 1;
-        let is_honest = !subject.liar && self.peers.get(peer).is_none_or(|(_, is_byzantine)| !is_byzantine);
+        let is_honest =
+            !subject.is_byzantine && self.peers.get(peer).is_none_or(|(_, is_byzantine)| !is_byzantine);
         match self.handshakes.difference([&subject.peer, peer]).filter(|_| is_honest) {
             Some(what) => Err(format!(
                 "{} has linked with {}, which belongs to another {what}",
@@ -119,7 +116,7 @@ impl MannersChecker {
     }
 }
 
-impl Checker for MannersChecker {
+impl Property for Manners {
     fn name(&self) -> &'static str {
         "manners"
     }
@@ -134,7 +131,7 @@ impl Checker for MannersChecker {
         }
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // The mark is permanent, because messages may still be in flight after the node turns honest again.
-        known.1 |= subject.liar || matches!(seen, Seen::Repeats);
+        known.1 |= subject.is_byzantine || matches!(seen, Seen::Fault(Fault::Replays));
         self.handshakes.see(subject, seen);
         if seen.is_fault_change() || matches!(seen, Seen::Started(_) | Seen::Exited { .. } | Seen::Killed) {
             self.disturbed_at = now;
@@ -154,7 +151,7 @@ impl Checker for MannersChecker {
             | Seen::Fact(Fact::MembersChanged { .. } | Fact::LogYielded { .. } | Fact::LinesLost { .. }) => {
                 self.voters.remove(&subject.peer);
             }
-            Seen::Cramped => _ = self.cramped.insert(subject.peer),
+            Seen::Setting(Setting::PeerLimitTooLow) => _ = self.cramped.insert(subject.peer),
             Seen::Exited { .. } | Seen::Killed => _ = self.cramped.remove(&subject.peer),
             _ => {}
         }
@@ -207,7 +204,7 @@ impl Checker for MannersChecker {
             Seen::Fact(Fact::Rejected { kind, reason, from }) => {
                 (kind, &**reason, from, self.is_explained(now, subject, kind, reason, cluster))
             }
-            Seen::Throttled(by) => {
+            Seen::Internal(Internal::Throttled(by)) => {
                 let is_honest = |peer| self.peers.get(peer).is_some_and(|(_, is_byzantine)| !is_byzantine);
                 return if is_honest(&subject.peer) && is_honest(&by) && !self.is_disturbed(now, cluster) {
                     Err(format!("{} sends more bytes per second than {} allows", subject.name, by.short()))
@@ -230,7 +227,7 @@ impl Checker for MannersChecker {
         };
         self.cases += 1;
         match self.peers.get(from) {
-            Some((sender, false)) if !subject.liar && !explained => {
+            Some((sender, false)) if !subject.is_byzantine && !explained => {
                 let conflict =
                     self.conflicts.describe(subject.node).filter(|_| reason == Refused::Equivocation.name());
                 let conflict = conflict.map(|text| format!("; {text}")).unwrap_or_default();
@@ -295,14 +292,15 @@ mod tests {
         judge.lie("server-2", log_started(1)).expect("a liar");
         judge.fact("server-1", refused("malformed", "server-2")).expect("its lies");
         judge.lie("server-2", refused("malformed", "server-1")).expect("another lie");
-        judge.see("server-3", Seen::Repeats).expect("a parrot");
+        judge.see("server-3", Seen::Fault(Fault::Replays)).expect("a parrot");
         judge.fact("server-1", refused("malformed", "server-3")).expect("what is old");
     }
 
     #[test]
     fn servers_of_one_log_do_not_contradict_each_other() {
         let mut judge = Judge::new(Manners::default());
-        let paces = Seen::Paces { period: Default::default(), deadline: Default::default() };
+        let paces =
+            Seen::Setting(Setting::RoundTiming { period: Default::default(), deadline: Default::default() });
         judge.see("server-1", paces).expect("a simulation");
         let declined = |round| Fact::HeaderDeclined {
             round: Round(round),
@@ -363,12 +361,15 @@ mod tests {
         judge
             .see(
                 "server-1",
-                Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+                Seen::Setting(Setting::RoundTiming {
+                    period: grace::CONNECTION_BACKLOG,
+                    deadline: grace::CONNECTION_BACKLOG,
+                }),
             )
             .expect("a simulation");
         judge.fact("server-1", full()).expect_err("there was no fault");
         for over in [false, true] {
-            judge.see("server-1", Seen::Hindered { over }).expect("a pause");
+            judge.see("server-1", Seen::Fault(Fault::Changed { over })).expect("a pause");
             judge.fact("server-1", full()).expect("connections have queued up");
         }
         judge.pass(grace::CONNECTION_BACKLOG);
@@ -379,15 +380,15 @@ mod tests {
     fn only_a_drifting_clock_at_either_end_explains_an_exceeded_rate() {
         for (drifting, is_explained) in [("server-1", true), ("server-2", true), ("server-3", false)] {
             let mut judge = Judge::new(Manners::default());
-            judge.see("server-2", Seen::Hindered { over: true }).expect("the sender is known");
-            judge.see(drifting, Seen::Drifts { over: false }).expect("a fault");
+            judge.see("server-2", Seen::Fault(Fault::Changed { over: true })).expect("the sender is known");
+            judge.see(drifting, Seen::Fault(Fault::Drifts { over: false })).expect("a fault");
             let rejected = Fact::Rejected {
                 kind: "checkpoint".into(),
                 reason: "too-often".into(),
                 from: peer("server-2"),
             };
             assert_eq!(judge.fact("server-1", rejected.clone()).is_ok(), is_explained, "{drifting}");
-            judge.see(drifting, Seen::Drifts { over: true }).expect("its end");
+            judge.see(drifting, Seen::Fault(Fault::Drifts { over: true })).expect("its end");
             judge.pass(grace::REJECTIONS);
             judge.fact("server-1", rejected).expect_err("the clocks agree again");
         }
@@ -401,7 +402,10 @@ mod tests {
             judge
                 .see(
                     server,
-                    Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+                    Seen::Setting(Setting::RoundTiming {
+                        period: grace::CONNECTION_BACKLOG,
+                        deadline: grace::CONNECTION_BACKLOG,
+                    }),
                 )
                 .expect("a simulation");
         }
@@ -421,14 +425,14 @@ mod tests {
         let retired = Fact::ServerRetired { server: from, forced: false };
         for (fact, explanation) in [
             (refuses(Refusal::GroupProof), started_in(2)),
-            (refuses(Refusal::DuplicateIdentity), Seen::Hindered { over: true }),
+            (refuses(Refusal::DuplicateIdentity), Seen::Fault(Fault::Changed { over: true })),
             (refuses(Refusal::Retired), Seen::Fact(&retired)),
-            (refuses(Refusal::NotListed), Seen::AllowsServers(&listed)),
-            (rejects("hello", "overdue"), Seen::Hindered { over: true }),
-            (rejects("peers-wanted", "too-often"), Seen::Hindered { over: false }),
-            (rejects("consensus", "misdirected"), Seen::Hindered { over: true }),
+            (refuses(Refusal::NotListed), Seen::Setting(Setting::AllowedServers(&listed))),
+            (rejects("hello", "overdue"), Seen::Fault(Fault::Changed { over: true })),
+            (rejects("peers-wanted", "too-often"), Seen::Fault(Fault::Changed { over: false })),
+            (rejects("consensus", "misdirected"), Seen::Fault(Fault::Changed { over: true })),
             (rejects("consensus", "retired"), Seen::Fact(&retired)),
-            (rejects("voter", "not-listed"), Seen::AllowsServers(&listed)),
+            (rejects("voter", "not-listed"), Seen::Setting(Setting::AllowedServers(&listed))),
         ] {
             let mut judge = settled();
             assert!(judge.fact("server-1", fact.clone()).is_err(), "{fact:?}");
@@ -458,7 +462,7 @@ mod tests {
     #[test]
     fn no_fault_explains_a_misdirected_transfer_to_a_voter() {
         let mut judge = settled();
-        judge.see("server-1", Seen::Hindered { over: false }).unwrap();
+        judge.see("server-1", Seen::Fault(Fault::Changed { over: false })).unwrap();
         for (voter, is_explained) in [("server-1", false), ("server-2", true)] {
             let (index, stores, learners, joint) = Default::default();
             let members = Fact::MembersChanged { index, voters: vec![peer(voter)], stores, learners, joint };
@@ -473,12 +477,19 @@ mod tests {
         judge
             .see(
                 "server-1",
-                Seen::Paces { period: grace::CONNECTION_BACKLOG, deadline: grace::CONNECTION_BACKLOG },
+                Seen::Setting(Setting::RoundTiming {
+                    period: grace::CONNECTION_BACKLOG,
+                    deadline: grace::CONNECTION_BACKLOG,
+                }),
             )
             .expect("a simulation");
         judge.see("server-1", Seen::Killed).expect("a fault");
-        judge.see("client-1", Seen::Throttled(peer("server-1"))).expect("it has a backlog");
+        judge
+            .see("client-1", Seen::Internal(Internal::Throttled(peer("server-1"))))
+            .expect("it has a backlog");
         judge.pass(grace::REJECTIONS * 2);
-        judge.see("client-1", Seen::Throttled(peer("server-1"))).expect_err("the limit is too low");
+        judge
+            .see("client-1", Seen::Internal(Internal::Throttled(peer("server-1"))))
+            .expect_err("the limit is too low");
     }
 }

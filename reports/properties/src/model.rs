@@ -46,19 +46,15 @@ use self::relay::Relay;
 use self::server::{Server, Snapshots};
 pub(crate) use self::turn::common_input;
 use self::turn::{Turn, Verdict, need};
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
 pub use crate::observation::Stored;
 use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
-standalone! {
-    /// Runs a reference model alongside each node.
-    pub struct Model(ModelChecker);
-}
-
+/// Runs a reference model alongside each node.
 #[derive(Debug, Default)]
-pub(crate) struct ModelChecker {
+pub(crate) struct Model {
     machines: LiteMap<usize, Machine>,
     /// The readers that share the links of these clients.
     readers: LiteMap<usize, Machine>,
@@ -87,7 +83,7 @@ enum Machine {
     Unknown,
 }
 
-impl ModelChecker {
+impl Model {
     fn follow(&mut self, node: usize, step: Step<'_>) -> Verdict {
         let (machines, step, is_shared) = match step {
             Step::Shared(step) => (&mut self.readers, *step, true),
@@ -142,7 +138,7 @@ impl ModelChecker {
     }
 }
 
-impl Checker for ModelChecker {
+impl Property for Model {
     fn name(&self) -> &'static str {
         "model"
     }
@@ -161,7 +157,7 @@ impl Checker for ModelChecker {
         if seen.begins() {
             self.excused.remove(&subject.node);
         }
-        if verdict.is_err() && (subject.liar || self.excused.contains(&subject.node)) {
+        if verdict.is_err() && (subject.is_byzantine || self.excused.contains(&subject.node)) {
             self.excused.insert(subject.node);
             // Keep following it unless it misapplies the log: honest servers may install its snapshots.
             if let Seen::Step(Step::Took { input: Input::Server(Committed { .. }), .. }) = seen {

@@ -8,6 +8,7 @@ use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 
@@ -53,7 +54,7 @@ impl Property for NeverUnblinded {
         "never-unblinded"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         match seen.fact() {
             Some(Fact::RoundOpened { header, round, servers, .. }) => {
                 self.rosters.entry(*header).or_insert_with(|| servers.clone());
@@ -67,7 +68,7 @@ impl Property for NeverUnblinded {
                 self.made.entry((*header, *aggregate)).or_default().insert(subject.peer);
                 self.judge(header, *round)
             }
-            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.liar => {
+            Some(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.is_byzantine => {
                 self.cases += 1;
                 if end.participants >= self.below {
                     return Ok(());
@@ -82,7 +83,7 @@ impl Property for NeverUnblinded {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no partial and no record was reported")
     }
 }

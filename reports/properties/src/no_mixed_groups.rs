@@ -7,7 +7,8 @@ use zipnet_core::types::id::{GroupId, LogId, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, RoundEnd};
 
-use crate::observation::{Seen, Start, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Fault, Seen, Start, Subject};
 use crate::property::Property;
 
 /// Checks that every server with a signature or partial in a round was started in the group of the server that
@@ -57,7 +58,7 @@ impl Property for NoMixedGroups {
         "no-mixed-groups"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         let mut learn = |log| self.members.entry(subject.peer).or_default().log = log;
         match seen {
             Seen::Started(Start { group, .. }) => {
@@ -66,8 +67,10 @@ impl Property for NoMixedGroups {
                     *member = Member { group, log: None };
                 }
             }
-            Seen::DiskLost => learn(None),
-            Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }) if !subject.liar => {
+            Seen::Fault(Fault::DiskLost) => learn(None),
+            Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end })
+                if !subject.is_byzantine =>
+            {
                 return self.judge(subject, end);
             }
             _ => match seen.fact() {
@@ -84,7 +87,7 @@ impl Property for NoMixedGroups {
         self.cases
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         if self.cases > 0 {
             None
         } else if self.members.values().any(|member| member.group.is_some()) {

@@ -10,8 +10,9 @@ use zipnet_core::types::id::{Digest, LogId, PeerId, RaftId, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::digests::{Fingerprint, fingerprint};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;
 
@@ -167,8 +168,8 @@ impl Property for OneLeader {
         "one-leader"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        if let Seen::DiskLost = seen {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
+        if let Seen::Fault(Fault::DiskLost) = seen {
             self.servers.remove(&subject.peer);
             self.earlier.retain(|(peer, _), _| *peer != subject.peer);
             self.votes.retain(|(peer, ..), _| *peer != subject.peer);
@@ -225,7 +226,7 @@ impl Property for OneLeader {
         self.commands.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (!self.told).then_some("no node reported a leader")
     }
 }
@@ -336,7 +337,7 @@ mod tests {
         judge.fact("server-1", voted(1, "server-2")).expect("nor is this one's");
         judge.fact("server-1", opened(1)).expect("a disk");
         judge.fact("server-1", voted(1, "server-1")).expect("its first vote");
-        judge.see("server-1", Seen::DiskLost).expect("a lost disk");
+        judge.see("server-1", Seen::Fault(Fault::DiskLost)).expect("a lost disk");
         judge.fact("server-1", opened(2)).expect("another disk");
         judge.fact("server-1", voted(1, "server-2")).expect("its first vote as well");
     }

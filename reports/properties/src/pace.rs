@@ -14,21 +14,17 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use self::signatures::Signatures;
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Setting, Subject};
+use crate::property::Property;
 
 /// How long after reading its clock a server may report an event.
 const SLACK: Duration = Duration::from_millis(10);
 
-standalone! {
-    /// Checks timing during recovery too, unlike `calm`. A leader must keep the period and the deadline even right after
-    /// its election, and a signature or partial that was lost on its way to the log must be sent again.
-    pub struct Pace(PaceChecker);
-}
-
+/// Checks timing during recovery too, unlike `calm`. A leader must keep the period and the deadline even right after
+/// its election, and a signature or partial that was lost on its way to the log must be sent again.
 #[derive(Debug, Default)]
-pub(crate) struct PaceChecker {
+pub(crate) struct Pace {
     servers: LiteMap<PeerId, Server>,
     signatures: Signatures,
     /// The time of the last fault or change at a server or between two servers.
@@ -119,7 +115,7 @@ impl Server {
     }
 }
 
-impl PaceChecker {
+impl Pace {
     /// Describes the violation if a round was abandoned for lack of a contribution that had been made long before.
     fn waited_in_vain(&self, now: Time, fact: &Fact, cluster: &Cluster) -> Option<String> {
         let Fact::RoundAbandoned { round, header, reason, missing, .. } = fact else { return None };
@@ -138,7 +134,7 @@ impl PaceChecker {
     }
 }
 
-impl Checker for PaceChecker {
+impl Property for Pace {
     fn name(&self) -> &'static str {
         "pace"
     }
@@ -149,7 +145,7 @@ impl Checker for PaceChecker {
             return Ok(());
         }
         match seen {
-            Seen::Paces { period, deadline } => {
+            Seen::Setting(Setting::RoundTiming { period, deadline }) => {
                 self.servers.insert(subject.peer, Server { period, deadline, ..Server::default() });
             }
             Seen::Started(_) | Seen::Exited { .. } | Seen::Killed => {
@@ -157,7 +153,7 @@ impl Checker for PaceChecker {
                 self.troubled_at = now;
             }
             _ if seen.is_fault_change() => self.troubled_at = now,
-            Seen::OpensRepeat(round) => {
+            Seen::Internal(Internal::OpensRepeat(round)) => {
                 self.servers.entry(subject.peer).and_modify(|server| server.repeat = Some(round));
             }
             Seen::Fact(fact) => {
@@ -198,12 +194,13 @@ impl Checker for PaceChecker {
 mod tests {
     use super::super::sample::{Judge, header_digest, made, opened, peer, record};
     use super::*;
+    use crate::observation::Fault;
 
     fn leader() -> Judge<Pace> {
         let mut judge = Judge::new(Pace::default());
         assert!(judge.cannot_tell().is_some());
         let [period, deadline] = [3, 15].map(Duration::from_secs);
-        judge.see("server-1", Seen::Paces { period, deadline }).unwrap();
+        judge.see("server-1", Seen::Setting(Setting::RoundTiming { period, deadline })).unwrap();
         judge.fact("server-1", Fact::Leader { leader: None, store: None, term: 2, local: true }).unwrap();
         judge.fact("server-1", opened(1, 1)).unwrap();
         judge
@@ -233,7 +230,7 @@ mod tests {
         judge.fact("server-2", given_up.clone()).expect("it was made too late");
         judge.pass(grace::PROPOSAL_RESEND);
         judge.fact("server-2", given_up.clone()).expect_err("there was time");
-        judge.see("server-2", Seen::Hindered { over: true }).unwrap();
+        judge.see("server-2", Seen::Fault(Fault::Changed { over: true })).unwrap();
         judge.fact("server-2", given_up).expect("something was in the way");
     }
 
@@ -245,7 +242,7 @@ mod tests {
             judge.pass(Duration::from_secs(2));
             judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
             judge.pass(Duration::from_millis(500));
-            judge.see("server-1", Seen::OpensRepeat(Round(2))).unwrap();
+            judge.see("server-1", Seen::Internal(Internal::OpensRepeat(Round(2)))).unwrap();
             judge.fact("server-1", opened(2, 1)).unwrap();
             judge.fact("server-1", applied(2)).expect("a repeat does not wait for the period");
             judge.pass(Duration::from_secs(seconds));

@@ -8,6 +8,7 @@ use zipnet_core::types::id::Digest;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;
@@ -27,7 +28,7 @@ impl Property for ParticipantFloor {
         "participant-floor"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         if let Seen::Started(start) = seen {
             self.clients.remove(&subject.node);
             if let Some(floor) = start.server_floor {
@@ -37,12 +38,12 @@ impl Property for ParticipantFloor {
         if let Some(Fact::Sealed { round, servers, .. }) = seen.fact()
             && let Some(floor) = self.clients.get(&subject.node)
             && servers.len() < *floor
-            && !subject.liar
+            && !subject.is_byzantine
         {
             let (name, servers) = (&subject.name, servers.len());
             return Err(format!("{name} sealed in {round} for {servers} servers, its floor is {floor}"));
         }
-        match seen.fact().filter(|_| !subject.liar) {
+        match seen.fact().filter(|_| !subject.is_byzantine) {
             Some(Fact::RoundOpened { header, min_participants, .. }) => {
                 self.floors.entry(*header).or_insert(*min_participants);
             }
@@ -64,7 +65,7 @@ impl Property for ParticipantFloor {
         self.cases += 1;
         // Clients rely on the header's floor, whatever the server reports as its own.
         let floor = self.floors.get(header).map_or(floor, |signed| signed.max(floor));
-        if participants >= floor || subject.liar {
+        if participants >= floor || subject.is_byzantine {
             return Ok(());
         }
         Err(format!(
@@ -81,7 +82,7 @@ impl Property for ParticipantFloor {
         self.floors.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no partial was reported")
     }
 }

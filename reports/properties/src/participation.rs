@@ -16,19 +16,15 @@ use zipnet_facts::Fact;
 
 use self::attendance::Attendance;
 use self::throttling::Throttling;
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Subject};
+use crate::property::Property;
 
-standalone! {
-    /// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
-    ///
-    /// Only a simulation can check this, because it sees every fault.
-    pub struct Participation(ParticipationChecker);
-}
-
+/// Checks that a node that has taken part in a log keeps doing so, unless it was excluded or had a reason to decline.
+///
+/// Only a simulation can check this, because it sees every fault.
 #[derive(Debug, Default)]
-pub(crate) struct ParticipationChecker {
+pub(crate) struct Participation {
     nodes: LiteMap<PeerId, Node>,
     /// The newest finalized round of each log.
     finished: LiteMap<LogId, Round>,
@@ -51,7 +47,7 @@ struct Node {
     log: Option<(LogId, u64)>,
 }
 
-impl ParticipationChecker {
+impl Participation {
     /// Counts a finalized round against each healthy node. Participants have already reset their counts.
     fn finished(&mut self, now: Time, log: LogId, round: Round, cluster: &Cluster) -> Result<(), String> {
         let newest = self.finished.entry(log).or_default();
@@ -83,7 +79,7 @@ impl ParticipationChecker {
     }
 }
 
-impl Checker for ParticipationChecker {
+impl Property for Participation {
     fn name(&self) -> &'static str {
         "participation"
     }
@@ -107,7 +103,7 @@ impl Checker for ParticipationChecker {
             Seen::Exited { .. } | Seen::Killed => node.runs = false,
             // A fault at another node does not restart this node's grace period.
             _ if cluster.has_health_changed() => node.since = now,
-            Seen::OpensRepeat(round) => _ = self.repeating.insert(subject.peer, round),
+            Seen::Internal(Internal::OpensRepeat(round)) => _ = self.repeating.insert(subject.peer, round),
             Seen::Fact(fact) => match fact {
                 Fact::PartialMade { log, .. } | Fact::Sealed { log, .. } => node.log = Some((*log, 0)),
                 Fact::RecordSeen { log, .. } if node.reads => node.log = Some((*log, 0)),
@@ -171,11 +167,12 @@ mod tests {
 
     use super::super::sample::{Judge, peer, record, sealed, started};
     use super::*;
+    use crate::observation::Fault;
 
     /// The property after a client has taken part in a round and then been healthy for `time`.
     fn judge(time: Duration) -> Judge<Participation> {
         let mut judge = Judge::new(Participation::default());
-        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
         judge.see("client-1", started()).expect("it starts");
         judge.fact("client-1", sealed(1)).expect("it takes part");
         judge.pass(time);
@@ -192,20 +189,24 @@ mod tests {
         assert_eq!(noticed(&mut judge(grace::REJOIN)), Some(grace::ROUNDS_MISSED_MAX + 1));
         assert_eq!(noticed(&mut judge(grace::REJOIN / 2)), None, "it has just been started");
         let mut back = judge(grace::REJOIN);
-        back.see("client-1", Seen::Hindered { over: false }).expect("it is cut off");
+        back.see("client-1", Seen::Fault(Fault::Changed { over: false })).expect("it is cut off");
         assert_eq!(noticed(&mut back), None);
     }
 
     #[test]
     fn who_is_down_or_still_hindered_is_not_missed() {
         let mut down = judge(grace::REJOIN);
-        for seen in [Seen::Killed, Seen::Hindered { over: false }, Seen::Hindered { over: true }] {
+        for seen in [
+            Seen::Killed,
+            Seen::Fault(Fault::Changed { over: false }),
+            Seen::Fault(Fault::Changed { over: true }),
+        ] {
             down.see("client-1", seen).expect("it is down, and its paths are mended");
         }
         down.pass(grace::REJOIN);
         assert_eq!(noticed(&mut down), None);
         let mut slow = judge(grace::REJOIN);
-        for seen in [Seen::Hindered { over: false }, Seen::Killed, started()] {
+        for seen in [Seen::Fault(Fault::Changed { over: false }), Seen::Killed, started()] {
             slow.see("client-1", seen).expect("it starts again, and its disk is still slow");
         }
         slow.pass(grace::REJOIN);
@@ -215,8 +216,8 @@ mod tests {
     #[test]
     fn who_was_away_is_missed_once_it_has_settled() {
         let mut judge = judge(grace::REJOIN);
-        judge.see("client-1", Seen::Hindered { over: false }).expect("it is cut off");
-        judge.see("client-1", Seen::Hindered { over: true }).expect("it is back");
+        judge.see("client-1", Seen::Fault(Fault::Changed { over: false })).expect("it is cut off");
+        judge.see("client-1", Seen::Fault(Fault::Changed { over: true })).expect("it is back");
         judge.pass(grace::REJOIN);
         assert_eq!(noticed(&mut judge), Some(grace::ROUNDS_MISSED_MAX + 1));
     }
@@ -227,7 +228,7 @@ mod tests {
         judge.fact("client-1", Fact::ClientBarred { from: PeerId::default() }).expect("it is refused");
         assert_eq!(noticed(&mut judge), None);
         let mut never = Judge::new(Participation::default());
-        never.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        never.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
         never.see("client-1", started()).expect("it starts");
         never.pass(grace::REJOIN);
         assert_eq!(noticed(&mut never), None, "it has never taken part");
@@ -237,7 +238,7 @@ mod tests {
     fn repeats_do_not_count_and_a_missed_one_excuses_nothing() {
         let mut judge = judge(grace::REJOIN);
         for round in 1..=20 {
-            judge.see("server-1", Seen::OpensRepeat(Round(round))).expect("a repeat");
+            judge.see("server-1", Seen::Internal(Internal::OpensRepeat(Round(round)))).expect("a repeat");
             judge
                 .fact("server-1", record(round, Digest::default()).finalized())
                 .expect("it is not in the series");

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use zipnet_core::types::time::Time;
 use zipnet_scenarios_values::words::{self, Word as _};
 
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 
 /// A property that must hold in every run.
@@ -18,14 +19,13 @@ pub trait Property: std::fmt::Debug + Send {
         sentence(self.name()).unwrap_or_default()
     }
 
-    /// Checks the next observation.
+    /// Checks the next observation, which `cluster` has already taken.
     ///
     /// # Errors
     /// A description of the violation, if the observation violates the property.
-    #[doc(alias = "observe")]
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String>;
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String>;
 
-    /// Whether it needs [`Seen::Step`], [`Seen::Acknowledges`] and [`Seen::Delayed`].
+    /// Whether it needs [`Seen::Step`], [`Internal::Acknowledges`] and [`Internal::Delayed`].
     fn follows_steps(&self) -> bool {
         false
     }
@@ -36,7 +36,7 @@ pub trait Property: std::fmt::Debug + Send {
     }
 
     /// Why it has not been able to check anything so far, if that is the case.
-    fn cannot_tell(&self) -> Option<&'static str>;
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str>;
 
     /// How many cases it has checked so far, such as rounds, votes or partials.
     fn cases(&self) -> u64;
@@ -50,8 +50,7 @@ pub trait Property: std::fmt::Debug + Send {
     fn forget(&mut self) {}
 
     /// How many finalized rounds had an anonymity set of each size, if the property measures that.
-    #[doc(alias = "anonymity_sets")]
-    fn crowds(&self) -> Option<&BTreeMap<u64, u64>> {
+    fn anonymity_sets(&self) -> Option<&BTreeMap<u64, u64>> {
         None
     }
 }

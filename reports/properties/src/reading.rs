@@ -38,11 +38,11 @@ use self::listing::Listing;
 use self::nodes::Nodes;
 use self::owed::Owed;
 use self::requests::Requests;
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
+use crate::observation::{Fault, Request, Seen, Setting, Subject};
 pub use crate::observation::{Held, MemberList, Read};
-use crate::observation::{Seen, Subject};
+use crate::property::Property;
 
 mod completeness;
 mod durability;
@@ -62,18 +62,12 @@ fn need(holds: bool, rule: &'static str, what: impl FnOnce() -> String) -> Verdi
     if holds { Ok(()) } else { Err((rule, what())) }
 }
 
-standalone! {
-    /// Follows every reader's stream.
-    pub struct Reading(ReadingChecker);
-}
-
+/// Follows every reader's stream.
 #[derive(Debug, Default)]
-pub(crate) struct ReadingChecker {
+pub(crate) struct Reading {
     readers: LiteMap<usize, Reader>,
     /// Every statement that an operator has signed.
     statements: Vec<Statement>,
-    /// Servers that have deviated, or lost their state.
-    faulty: BTreeSet<PeerId>,
     /// The records that servers have finalized, with their rounds, and the newest round of any log.
     genuine: BTreeMap<Digest, Round>,
     newest: Round,
@@ -138,7 +132,7 @@ impl Log {
     }
 }
 
-impl ReadingChecker {
+impl Reading {
     /// The statements in force at a reader, without resignations.
     fn in_force<'a>(&'a self, reader: &'a Reader) -> impl Iterator<Item = &'a Statement> {
         self.statements.iter().filter(|it| {
@@ -255,8 +249,15 @@ impl ReadingChecker {
         }
     }
 
-    fn judge(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>, was_faulty: bool) -> Verdict {
-        self.judge_stream(reader, now, read)?;
+    fn judge(
+        &mut self,
+        reader: &mut Reader,
+        now: Time,
+        read: &Read<'_>,
+        node: usize,
+        cluster: &Cluster,
+    ) -> Verdict {
+        self.judge_stream(reader, now, read, cluster)?;
         let needs_pins = reader.durability.is_some() || matches!(read, Read::Served(_));
         let pins = if needs_pins { self.pins(reader) } else { Vec::new() };
         reader
@@ -269,7 +270,7 @@ impl ReadingChecker {
         }
         let is_archived =
             matches!(read, Read::Record { record, .. } if !owed.was_reported((record.log, record.round)));
-        reader.requests.follow(now, read, is_archived, was_faulty)?;
+        reader.requests.follow(now, read, is_archived, cluster.was_ever_faulty(node))?;
         match *read {
             Read::Served(records) => owed.serve(records, &pins),
             Read::Overflows => owed.overflow(),
@@ -284,7 +285,13 @@ impl ReadingChecker {
         Ok(())
     }
 
-    fn judge_stream(&mut self, reader: &mut Reader, now: Time, read: &Read<'_>) -> Verdict {
+    fn judge_stream(
+        &mut self,
+        reader: &mut Reader,
+        now: Time,
+        read: &Read<'_>,
+        cluster: &Cluster,
+    ) -> Verdict {
         match *read {
             Read::Begins { positions, pins, wait } => {
                 (reader.pins, reader.wait, reader.progress) = (pins.clone(), wait, now);
@@ -325,9 +332,9 @@ impl ReadingChecker {
                     reader.confirmed_under = Vec::from_iter(self.in_force(reader).cloned());
                 }
                 if confirmed {
-                    self.judge_confirmed(reader, record, signers)?
+                    self.judge_confirmed(reader, record, signers, cluster)?
                 } else {
-                    self.judge_provisional(reader, record)?
+                    self.judge_provisional(reader, record, cluster)?
                 }
                 reader.take(now, record, confirmed, self.genuine.get(&record.previous).copied())
             }
@@ -363,7 +370,7 @@ impl ReadingChecker {
             }
             Read::Recovered { record, signers } => {
                 reader.listing.recover(now, record);
-                self.judge_confirmed(reader, record, signers)
+                self.judge_confirmed(reader, record, signers, cluster)
             }
             Read::StartsAt(log, round) => {
                 reader.logs.entry(log).or_default().last.0 = Round(round.0.saturating_sub(1));
@@ -413,7 +420,13 @@ impl ReadingChecker {
         }
     }
 
-    fn judge_confirmed(&mut self, reader: &Reader, record: &Record, signers: &[PeerId]) -> Verdict {
+    fn judge_confirmed(
+        &mut self,
+        reader: &Reader,
+        record: &Record,
+        signers: &[PeerId],
+        cluster: &Cluster,
+    ) -> Verdict {
         let (round, has_signed) = (record.round, |server: &PeerId| signers.contains(server));
         let is_live = reader.owed.as_ref().is_none_or(|owed| owed.was_reported((record.log, round)));
         let signed_by_then = self.finalized.get(&(record.log, round)).copied().unwrap_or(usize::MAX);
@@ -448,16 +461,16 @@ impl ReadingChecker {
             return Ok(());
         }
         let (first, theirs) = self.confirmed.entry((record.log, round)).or_insert((digest, pins.clone()));
-        let shares_honest = pins.iter().any(|pin| theirs.contains(pin) && !self.faulty.contains(pin));
+        let shares_honest = pins.iter().any(|pin| theirs.contains(pin) && !cluster.may_have_equivocated(pin));
         need(*first == digest || !shares_honest, "confirmed", || {
             format!("confirms another record of {round} than another reader")
         })
     }
 
-    fn judge_provisional(&self, reader: &Reader, record: &Record) -> Verdict {
+    fn judge_provisional(&self, reader: &Reader, record: &Record, cluster: &Cluster) -> Verdict {
         let leaps = record.round.0 > self.newest.0 + AHEAD_MAX
             || reader.logs.get(&record.log).is_some_and(|it| it.gap.is_some());
-        let pins_honest = self.pins(reader).iter().any(|pin| !self.faulty.contains(pin));
+        let pins_honest = self.pins(reader).iter().any(|pin| !cluster.may_have_equivocated(pin));
         let is_sound = !leaps || !pins_honest || self.genuine.contains_key(&record.digest());
         need(is_sound, "unconfirmed", || format!("follows a forged provisional record to {}", record.round))
     }
@@ -508,7 +521,7 @@ impl Reader {
     }
 }
 
-impl Checker for ReadingChecker {
+impl Property for Reading {
     fn name(&self) -> &'static str {
         "reading"
     }
@@ -528,10 +541,10 @@ impl Checker for ReadingChecker {
         {
             owed.follow(now, fact, *log, &self.nodes, cluster);
         }
-        if let Seen::Described { operators, .. } = seen {
+        if let Seen::Setting(Setting::Descriptor { operators, .. }) = seen {
             self.note_former_operators(subject.node, operators);
         }
-        if let Seen::KeptStatements(_) = seen {
+        if let Seen::Setting(Setting::StoredStatements(_)) = seen {
             self.readers.entry(subject.node).or_default().sequences.clear();
         }
         let mut accept = |operator: PeerId, sequence: u64, mut servers: BTreeSet<PeerId>| {
@@ -545,7 +558,7 @@ impl Checker for ReadingChecker {
             }
         };
         match (seen, seen.fact()) {
-            (Seen::Described { operators, .. }, _) => {
+            (Seen::Setting(Setting::Descriptor { operators, .. }), _) => {
                 for statement in operators.statements() {
                     let declares = &statement.declares;
                     accept(statement.operator, declares.sequence, declares.servers.clone());
@@ -558,15 +571,13 @@ impl Checker for ReadingChecker {
                     operators.statements().any(|statement| statement.operator == *operator)
                 });
             }
-            (Seen::KeptStatements(kept), _) => {
+            (Seen::Setting(Setting::StoredStatements(kept)), _) => {
                 for Statement { operator, declares, .. } in kept {
                     accept(*operator, declares.sequence, declares.servers.clone());
                 }
             }
-            (Seen::Declared(statement), _) => self.statements.push(statement.clone()),
-            (Seen::Deviates, _) => _ = self.faulty.insert(subject.peer),
-            (Seen::DiskLost, _) => {
-                self.faulty.insert(subject.peer);
+            (Seen::Request(Request::Statement(statement)), _) => self.statements.push(statement.clone()),
+            (Seen::Fault(Fault::DiskLost), _) => {
                 let reader = self.readers.entry(subject.node).or_default();
                 (reader.saved, reader.sequences, reader.durability, reader.holdings) = Default::default();
                 reader.listing = Listing::default();
@@ -574,7 +585,7 @@ impl Checker for ReadingChecker {
             (Seen::Read(read), _) => self.check(subject, |all, reader| {
                 all.check_completeness(subject.node, reader, now, read, cluster)
                     .map_err(|text| ("history", text))?;
-                all.judge(reader, now, read, cluster.was_ever_faulty(subject.node))
+                all.judge(reader, now, read, subject.node, cluster)
             })?,
             _ if seen.is_fault_change() => {
                 let reader = self.readers.entry(subject.node).or_default();
@@ -717,7 +728,7 @@ mod tests {
             let (mut judge, chain) = linked();
             let (log, from, oldest) = (chain[0].0.log, Round(2), Round(4));
             if is_faulty {
-                judge.see("server-2", Seen::Hindered { over: false }).expect("a fault");
+                judge.see("server-2", Seen::Fault(Fault::Changed { over: false })).expect("a fault");
             }
             judge.pass(Duration::from_secs(8));
             judge.fact("client-1", Fact::RecordsMissing { log, from, oldest }).expect("archives may have it");

@@ -14,10 +14,10 @@ use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::Fact;
 use zipnet_link::control::Fate;
 
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::digests::{hash, messages};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Answer, Internal, Seen, Subject};
+use crate::property::Property;
 
 mod expiry;
 mod moments;
@@ -29,15 +29,11 @@ const NEWEST: usize = 128;
 /// The number of rounds within which a client must report the outcome of a message whose round has a record.
 const TOLD_AFTER: u64 = 40;
 
-standalone! {
-    /// Checks each reported outcome. Facts show whether the client has seen the record that the outcome depends on. Where
-    /// envelopes and records can be observed, the outcome is also compared with their contents, as long as no server is
-    /// Byzantine, so that each round has only one record.
-    pub struct Receipts(ReceiptsChecker);
-}
-
+/// Checks each reported outcome. Facts show whether the client has seen the record that the outcome depends on. Where
+/// envelopes and records can be observed, the outcome is also compared with their contents, as long as no server is
+/// Byzantine, so that each round has only one record.
 #[derive(Debug, Default)]
-pub(crate) struct ReceiptsChecker {
+pub(crate) struct Receipts {
     clients: LiteMap<usize, Client>,
     /// Headers under which a message was sealed.
     headers: Newest<Sealed>,
@@ -112,7 +108,7 @@ struct Sealed {
     participants: Option<u32>,
 }
 
-impl ReceiptsChecker {
+impl Receipts {
     fn mixed(&mut self, client: PeerId, mixed: &Mixed<'_>) {
         if let (Mixture::Partial { .. }, Some(sealed)) = (mixed.what, self.headers.get_mut(&mixed.digest)) {
             sealed.read.extend(mixed.pads.iter().map(|(client, _)| *client));
@@ -160,7 +156,7 @@ impl ReceiptsChecker {
             .expiries
             .ended_by(at, subject.node, request, cluster)
             .or(is_reported.then_some("its outcome"));
-        if let Some(end) = end.filter(|_| !subject.liar) {
+        if let Some(end) = end.filter(|_| !subject.is_byzantine) {
             return Err(format!("{} sealed message {} after {end}", subject.name, request.0));
         }
         client.repeats.remove(&request);
@@ -175,10 +171,10 @@ impl ReceiptsChecker {
         let is_again = client.sealed.insert(request, header).is_some();
         let has_drifted = cluster.drifted_until(subject.node) > client.moments.sent_at(request);
         let timing = client.moments.sealed(at, request).err().filter(|_| !has_drifted);
-        if let Some(how) = is_again.then(|| "again".to_owned()).or(timing).filter(|_| !subject.liar) {
+        if let Some(how) = is_again.then(|| "again".to_owned()).or(timing).filter(|_| !subject.is_byzantine) {
             return Err(format!("{} seals message {} {how}", subject.name, request.0));
         }
-        if let Some((owed, round, now)) = owed.filter(|_| !subject.liar) {
+        if let Some((owed, round, now)) = owed.filter(|_| !subject.is_byzantine) {
             let violation = format!(
                 "{} sealed a message in {now}, but never reported the outcome of message {}, which it sealed in {round}",
                 subject.name, owed.0
@@ -316,7 +312,7 @@ impl ReceiptsChecker {
     }
 }
 
-impl Checker for ReceiptsChecker {
+impl Property for Receipts {
     fn name(&self) -> &'static str {
         "receipts"
     }
@@ -345,16 +341,16 @@ impl Checker for ReceiptsChecker {
             return Err(violation.clone());
         }
         match seen {
-            Seen::Mixed(mixed) => self.mixed(subject.peer, mixed),
-            Seen::Record(record) => self.record(record),
-            Seen::Signed(record) => {
+            Seen::Internal(Internal::Mixed(mixed)) => self.mixed(subject.peer, mixed),
+            Seen::Internal(Internal::Record(record)) => self.record(record),
+            Seen::Internal(Internal::Signed(record)) => {
                 self.signed.get_or_make(*record, BTreeSet::new).insert(subject.peer);
             }
-            Seen::Receipt { request, got } if !subject.liar => {
+            Seen::Answer(Answer::Receipt { request, got }) if !subject.is_byzantine => {
                 let owed = &mut self.clients.entry(subject.node).or_default().receipts;
                 return owed.gets(request, got).map_err(|how| format!("{} {how}", subject.name));
             }
-            Seen::Sealed { request, header } => {
+            Seen::Internal(Internal::Sealed { request, header }) => {
                 return self.sealed(now, subject, request, header, cluster);
             }
             _ => match seen.fact() {
@@ -364,7 +360,7 @@ impl Checker for ReceiptsChecker {
                 Some(Fact::Disclaimed { header, .. }) => {
                     self.disclaimed.get_or_make(*header, BTreeSet::new).insert(subject.peer);
                 }
-                Some(Fact::Published { request, outcome, round }) if !subject.liar => {
+                Some(Fact::Published { request, outcome, round }) if !subject.is_byzantine => {
                     return self.published(subject, (*request, *outcome, *round), cluster);
                 }
                 _ => {}
@@ -412,7 +408,7 @@ mod tests {
         let mut judge = Judge::new(Receipts::default());
         judge.see("client-1", started()).expect("a start");
         judge.envelope("client-1", 1, Some(&PAYLOAD)).expect("a message");
-        let sealed = Seen::Sealed { request: RequestId(1), header: header_digest(1, 1) };
+        let sealed = Seen::Internal(Internal::Sealed { request: RequestId(1), header: header_digest(1, 1) });
         judge.see("client-1", sealed).expect("an envelope");
         judge
     }
@@ -438,8 +434,10 @@ mod tests {
         ["server-1", "server-2"].iter().try_for_each(|server| judge.fact(server, disclaimed(1))).unwrap();
 
         judge.envelope("client-1", 2, Some(&PAYLOAD)).unwrap();
-        let again =
-            judge.see("client-1", Seen::Sealed { request: RequestId(1), header: header_digest(2, 1) });
+        let again = judge.see(
+            "client-1",
+            Seen::Internal(Internal::Sealed { request: RequestId(1), header: header_digest(2, 1) }),
+        );
         assert!(again.unwrap_err().contains("again"));
     }
 
@@ -469,7 +467,10 @@ mod tests {
             judge.envelope("client-1", round, Some(&PAYLOAD)).expect("a message");
             judge.see(
                 "client-1",
-                Seen::Sealed { request: RequestId(request), header: header_digest(round, 1) },
+                Seen::Internal(Internal::Sealed {
+                    request: RequestId(request),
+                    header: header_digest(round, 1),
+                }),
             )
         };
         let mut owes = judge();
@@ -495,7 +496,7 @@ mod tests {
         for (signers, is_so) in [(&["server-1"][..], false), (&["server-1", "server-2"], true)] {
             let (mut judge, record) = (judge(), broadcast(true));
             for server in signers {
-                judge.see(server, Seen::Signed(&record.0.digest())).expect("a signature");
+                judge.see(server, Seen::Internal(Internal::Signed(&record.0.digest()))).expect("a signature");
             }
             show(&mut judge, &record);
             assert_eq!(judge.fact("client-1", told(Outcome::Landed)).is_ok(), is_so, "{signers:?}");
@@ -521,7 +522,7 @@ mod tests {
         judge.fact("server-1", disclaimed(1)).expect("one of two");
         judge.fact("server-2", disclaimed(1)).expect("the other");
         judge.envelope("client-1", 1, Some(&PAYLOAD)).expect("a message");
-        let sealed = Seen::Sealed { request: RequestId(1), header: header_digest(1, 1) };
+        let sealed = Seen::Internal(Internal::Sealed { request: RequestId(1), header: header_digest(1, 1) });
         judge.see("client-1", sealed).expect("an envelope");
         judge.fact("client-1", told(Outcome::Dropped)).expect("nobody has read it");
     }
@@ -580,7 +581,7 @@ mod tests {
             judge.fact("client-1", other.seen()).expect("a record");
             let first = coded_record(&header, &Decoded::Full(Vec::new())).0.digest();
             for server in ["server-1", "server-2"] {
-                judge.see(server, Seen::Signed(&first)).expect("a signature");
+                judge.see(server, Seen::Internal(Internal::Signed(&first))).expect("a signature");
                 let disclaimed = Fact::Disclaimed { round: repeat.round, header: repeat.digest() };
                 judge.fact(server, disclaimed).expect("a disclaimer");
             }

@@ -7,6 +7,7 @@ use zipnet_core::types::id::{Digest, LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::observation::{Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;
@@ -26,14 +27,14 @@ impl Property for RoundNumbers {
         "round-numbers"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         // A process that begins with an empty disk sees the whole log again.
         if seen.begins() || seen.is_gap() {
             self.last.retain(|(node, _), _| *node != subject.node);
         }
         let Some(Fact::RoundOpened { log, round, index, header, .. }) = seen.fact() else { return Ok(()) };
         // A Byzantine server may apply an opening that the honest ones reject, so that its number stays free.
-        if subject.liar {
+        if subject.is_byzantine {
             return Ok(());
         }
         self.cases += 1;
@@ -61,7 +62,7 @@ impl Property for RoundNumbers {
         self.headers.forget();
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.cases == 0).then_some("no round was reported")
     }
 }

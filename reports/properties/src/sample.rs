@@ -22,9 +22,9 @@ use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};
 use zipnet_link::config::{Build, Config};
 
-use crate::checker::Checker;
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Start, Subject};
+use crate::observation::{Internal, Seen, Start, Subject};
+use crate::property::Property;
 
 pub(super) const LOG: LogId = LogId([1; 32]);
 
@@ -36,7 +36,7 @@ pub(super) struct Judge<P> {
     now: Time,
 }
 
-impl<P: Checker> Judge<P> {
+impl<P: Property> Judge<P> {
     pub(super) fn new(property: P) -> Self {
         Self { property, cluster: Cluster::default(), now: Time::default() }
     }
@@ -63,7 +63,7 @@ impl<P: Checker> Judge<P> {
     /// Reports a fact from a Byzantine node.
     #[expect(clippy::needless_pass_by_value, reason = "tests make facts where they tell them")]
     pub(super) fn lie(&mut self, name: &str, fact: Fact) -> Result<(), String> {
-        let liar = Subject { liar: true, ..subject(name) };
+        let liar = Subject { is_byzantine: true, ..subject(name) };
         self.see_at(&liar, Seen::Fact(&fact))
     }
 
@@ -98,7 +98,7 @@ impl<P: Checker> Judge<P> {
         let header = header(round, 1);
         let digest = header.digest();
         let mixed = Mixed { peer: peer(name), key: None, header: &header, digest, what, pads, body };
-        self.see(name, Seen::Mixed(&mixed))
+        self.see(name, Seen::Internal(Internal::Mixed(&mixed)))
     }
 
     /// A client's machine takes a step.
@@ -143,13 +143,15 @@ impl<P: Checker> Judge<P> {
             .collect();
         let what = Mixture::Envelope { payload };
         let mixed = Mixed { peer: peer(name), key: None, header, digest, what, pads: &pads, body: &[] };
-        self.see(name, Seen::Mixed(&mixed))?;
+        self.see(name, Seen::Internal(Internal::Mixed(&mixed)))?;
         let (epoch, signature) = (Epoch(1), Signature::default());
         let envelope = Envelope { log, round, header: digest, epoch, body: Vec::new(), signature }.into();
         let done = machine::Input::Done(Done::SealedCoded { envelope, entry: Entry::new(lot, 1) });
         self.step(name, done.into(), &Outbox::new())?;
         self.fact(name, Fact::Sealed { log, round, header: digest, servers: Vec::new() })?;
-        payload.map_or(Ok(()), |_| self.see(name, Seen::Sealed { request: RequestId(1), header: digest }))
+        payload.map_or(Ok(()), |_| {
+            self.see(name, Seen::Internal(Internal::Sealed { request: RequestId(1), header: digest }))
+        })
     }
 
     /// The roster makes its partials over these clients, and the coded round is finalized.
@@ -162,7 +164,7 @@ impl<P: Checker> Judge<P> {
             let pads: Vec<_> =
                 clients.iter().map(|it| (peer(it), pad(peer(it), peer(name), digest))).collect();
             let mixed = Mixed { peer: peer(name), key: None, header, digest, what, pads: &pads, body: &[] };
-            self.see(name, Seen::Mixed(&mixed))?;
+            self.see(name, Seen::Internal(Internal::Mixed(&mixed)))?;
         }
         self.fact("server-1", coded_record(header, &Decoded::Garbled).finalized())
     }
@@ -180,7 +182,7 @@ pub(super) fn subject(name: &str) -> Subject {
         _ => Role::Server,
     };
     let node = name.bytes().map(usize::from).sum();
-    Subject { node, name: name.to_owned(), peer: peer(name), role, liar: false }
+    Subject { node, name: name.to_owned(), peer: peer(name), role, is_byzantine: false }
 }
 
 /// The peer that a name stands for.
@@ -407,6 +409,6 @@ impl RecordSample {
     }
 
     pub(super) const fn whole(&self) -> Seen<'_> {
-        Seen::Record(&self.0)
+        Seen::Internal(Internal::Record(&self.0))
     }
 }

@@ -13,8 +13,9 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
+use crate::cluster::Cluster;
 use crate::digests::{hash, messages};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Subject};
 use crate::property::Property;
 
 /// A pattern is a violation if chance would produce it in fewer than one of this many runs.
@@ -140,24 +141,27 @@ impl Property for Slots {
         "slots"
     }
 
-    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
+    fn see(&mut self, _: Time, subject: &Subject, seen: Seen<'_>, _: &Cluster) -> Result<(), String> {
         if let Some((header, entry)) = seen.entry()
             && self.sealed.get(&header).is_some_and(|(_, writers)| writers.contains_key(&subject.peer))
         {
             self.lots.entry(header).or_default().insert(subject.peer, section(entry));
         }
         match seen {
-            Seen::Mixed(Mixed {
-                header, digest, what: Mixture::Envelope { payload: Some(payload) }, ..
-            }) if !subject.liar && header.repeat.is_none() => {
+            Seen::Internal(Internal::Mixed(Mixed {
+                header,
+                digest,
+                what: Mixture::Envelope { payload: Some(payload) },
+                ..
+            })) if !subject.is_byzantine && header.repeat.is_none() => {
                 let (_, sealed) =
                     self.sealed.entry(*digest).or_insert_with(|| (header.params, BTreeMap::new()));
                 sealed.insert(subject.peer, hash(payload));
             }
-            Seen::SlotGuessed { header, slot } if self.sealed.contains_key(&header) => {
+            Seen::Fault(Fault::SlotGuessed { header, slot }) if self.sealed.contains_key(&header) => {
                 self.guesses.insert(header, (subject.peer, slot));
             }
-            Seen::Record(record) => return self.record(record),
+            Seen::Internal(Internal::Record(record)) => return self.record(record),
             _ => {
                 if let Some(Fact::RoundAbandoned { header, .. }) = seen.fact() {
                     self.sealed.remove(header);
@@ -177,7 +181,7 @@ impl Property for Slots {
         self.messages
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
+    fn cannot_tell(&self, _: &Cluster) -> Option<&'static str> {
         (self.messages == 0).then_some("the senders of messages are not visible")
     }
 }
@@ -201,7 +205,10 @@ mod tests {
                 judge.envelope(name, *round, Some(&payload)).expect("a message");
                 let guess = u32::try_from(drawn(7, *round) % slots).expect("below the number of slots");
                 judge
-                    .see("client-1", Seen::SlotGuessed { header: header_digest(*round, 1), slot: guess })
+                    .see(
+                        "client-1",
+                        Seen::Fault(Fault::SlotGuessed { header: header_digest(*round, 1), slot: guess }),
+                    )
                     .expect("a guess");
                 let slot = u32::try_from(rule(client, *round) % slots).expect("below the number of slots");
                 let vector = &mut sample.0.broadcast;

@@ -36,10 +36,10 @@ use zipnet_link::status::{Diagnostic, Status, View};
 use self::process::{Opening, Process};
 use self::readiness::FinishedRounds;
 use self::standing::Truth;
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Answer, Fault, Seen, Setting, Subject};
+use crate::property::Property;
 
 /// A status is made a moment before it is observed, so it is not checked this soon after a fact of its node.
 const IN_FLIGHT: Duration = Duration::from_millis(1);
@@ -47,13 +47,9 @@ const CHECKED_EVERY: Duration = Duration::from_secs(1);
 /// How long after a change of its links a node may still act on the earlier ones.
 const RELINKED: Duration = Duration::from_secs(2);
 
-standalone! {
-    /// Compares each status and each logged stall with what has happened. Only a simulation knows that.
-    pub struct Statuses(StatusChecker);
-}
-
+/// Compares each status and each logged stall with what has happened. Only a simulation knows that.
 #[derive(Debug, Default)]
-pub(crate) struct StatusChecker {
+pub(crate) struct Statuses {
     /// The running processes that have never been Byzantine, by node.
     processes: LiteMap<usize, Process>,
     /// The logs that were started or have had a round.
@@ -76,11 +72,11 @@ struct Reading<'a> {
     view: &'a View,
     status: &'a Status,
     own: &'a Process,
-    all: &'a StatusChecker,
+    all: &'a Statuses,
     cluster: &'a Cluster,
 }
 
-impl StatusChecker {
+impl Statuses {
     /// The running process with this identity, unless there are several.
     fn process_of(&self, peer: &PeerId) -> Option<&Process> {
         let mut found = self.processes.values().filter(|process| process.peer == *peer);
@@ -120,7 +116,7 @@ impl StatusChecker {
         cluster: &Cluster,
     ) -> Result<(), (&'static str, String)> {
         match seen {
-            Seen::Configured(config) if !subject.liar => {
+            Seen::Setting(Setting::Config(config)) if !subject.is_byzantine => {
                 self.has_roster_floor |=
                     matches!(&config.part, Part::Server(it) if it.floors.servers.is_some());
                 self.processes.insert(subject.node, Process::new(subject, config));
@@ -129,11 +125,11 @@ impl StatusChecker {
             Seen::Started(_)
             | Seen::Exited { .. }
             | Seen::Killed
-            | Seen::Deviates
+            | Seen::Fault(Fault::Deviates)
             | Seen::Fact(Fact::Departing | Fact::LogYielded { .. } | Fact::Founding { .. }) => {
                 self.processes.remove(&subject.node);
             }
-            Seen::Status(view) => return self.read(now, subject.node, view, cluster),
+            Seen::Answer(Answer::Status(view)) => return self.read(now, subject.node, view, cluster),
             Seen::Fact(Fact::LogStarted { log }) if cluster.is_simulated() => _ = self.logs.insert(*log),
             Seen::Fact(fact @ Fact::RoundOpened { log, round, .. })
                 if cluster.is_simulated() && self.openings.get(log).is_none_or(|it| it.round < *round) =>
@@ -148,7 +144,12 @@ impl StatusChecker {
         let Some(own) = self.processes.get_mut(&subject.node) else { return Ok(()) };
         own.see(now, seen);
         own.noise.see(seen, cluster.has_had_byzantine_node());
-        if matches!(seen, Seen::Configured(_) | Seen::Drifts { .. } | Seen::ClocksStood { .. }) {
+        if matches!(
+            seen,
+            Seen::Setting(Setting::Config(_))
+                | Seen::Fault(Fault::Drifts { .. })
+                | Seen::Fault(Fault::ClocksStood { .. })
+        ) {
             own.progress.drifted_until = cluster.clock_wrong_until(subject.node);
         }
         own.progress.period_max =
@@ -166,7 +167,7 @@ impl StatusChecker {
     }
 }
 
-impl Checker for StatusChecker {
+impl Property for Statuses {
     fn name(&self) -> &'static str {
         "status"
     }

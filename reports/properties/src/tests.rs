@@ -9,7 +9,8 @@ use zipnet_facts::Fact;
 use zipnet_scenarios_values::words::{self, Word as _};
 
 use crate::catalog::{Named, all};
-use crate::observation::{Seen, Subject};
+use crate::cluster::Cluster;
+use crate::observation::{Fault, Seen, Subject};
 use crate::property::{Property, sentence};
 use crate::sample::{
     Judge, again, header_digest, lines_lost, log_started, made, opened, partial, peer, record, sealed,
@@ -22,12 +23,12 @@ impl Property for Box<dyn Property> {
         self.as_ref().name()
     }
 
-    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) -> Result<(), String> {
-        self.as_mut().see(now, subject, seen)
+    fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String> {
+        self.as_mut().see(now, subject, seen, cluster)
     }
 
-    fn cannot_tell(&self) -> Option<&'static str> {
-        self.as_ref().cannot_tell()
+    fn cannot_tell(&self, cluster: &Cluster) -> Option<&'static str> {
+        self.as_ref().cannot_tell(cluster)
     }
 
     fn cases(&self) -> u64 {
@@ -90,7 +91,7 @@ fn first_facts() -> Vec<Fact> {
 #[test]
 fn nobody_is_accused_by_what_comes_first() {
     for fact in first_facts() {
-        for before in [None, Some(started()), Some(Seen::Killed), Some(Seen::DiskLost)] {
+        for before in [None, Some(started()), Some(Seen::Killed), Some(Seen::Fault(Fault::DiskLost))] {
             for property in every() {
                 let name = property.name();
                 let mut judge = Judge::new(property);

@@ -19,21 +19,17 @@ use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
 use self::pads::Pads;
-use crate::checker::{Checker, standalone};
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Subject};
+use crate::property::Property;
 
 /// A system of at most so many pieces has several solutions in far fewer than one of 10^12 rounds.
 const PIECES_SOLVED: usize = 400;
 
-standalone! {
-    /// Compares each record with what clients sealed. It applies only while every node is honest: a Byzantine node can
-    /// garble rounds, which costs only availability.
-    pub struct Validity(ValidityChecker);
-}
-
+/// Compares each record with what clients sealed. It applies only while every node is honest: a Byzantine node can
+/// garble rounds, which costs only availability.
 #[derive(Debug, Default)]
-pub(crate) struct ValidityChecker {
+pub(crate) struct Validity {
     /// The parameters of each header that has an envelope or a partial.
     params: BTreeMap<Digest, RoundParams>,
     /// What each client sealed under each header; `None` is cover traffic.
@@ -44,7 +40,7 @@ pub(crate) struct ValidityChecker {
     judged: BTreeSet<Digest>,
 }
 
-impl ValidityChecker {
+impl Validity {
     fn judge(&self, record: &Record, params: &RoundParams, pads: &Pads) -> Result<(), String> {
         let nobody = BTreeMap::new();
         let sealed = self.sealed.get(&record.header).unwrap_or(&nobody).iter();
@@ -111,7 +107,7 @@ fn explains(code: &Code, verdict: Verdict, missing: &[&[u8]], late: usize) -> bo
     }
 }
 
-impl Checker for ValidityChecker {
+impl Property for Validity {
     fn name(&self) -> &'static str {
         "validity"
     }
@@ -126,7 +122,7 @@ impl Checker for ValidityChecker {
                     pads.folded(aggregate);
                 }
             }
-            Seen::Mixed(mixed @ Mixed { header, digest, what, .. }) => {
+            Seen::Internal(Internal::Mixed(mixed @ Mixed { header, digest, what, .. })) => {
                 if !cluster.has_had_byzantine_node() && !self.judged.contains(digest) {
                     self.pads.entry(*digest).or_default().mixed(mixed);
                 }
@@ -136,7 +132,7 @@ impl Checker for ValidityChecker {
                     sealed.entry(subject.peer).or_insert_with(|| payload.map(<[u8]>::to_vec));
                 }
             }
-            Seen::Record(record) if !cluster.has_had_byzantine_node() => {
+            Seen::Internal(Internal::Record(record)) if !cluster.has_had_byzantine_node() => {
                 if let Some(params) = self.params.get(&record.header)
                     && self.judged.insert(record.header)
                 {

@@ -15,21 +15,17 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::{Change, Fact};
 
 use self::leading::Leading;
-use crate::checker::{Checker, standalone};
 use crate::cluster::{Cluster, grace};
 use crate::digests::{Fingerprint, fingerprint, hash};
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Seen, Setting, Subject};
+use crate::property::Property;
 use crate::recent::Recent;
 
-standalone! {
-    /// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
-    /// because Raft trusts its leader.
-    pub struct Votes(VotesChecker);
-}
-
+/// Checks the membership changes that each server applies, in its own order. Checking stops once a server is Byzantine,
+/// because Raft trusts its leader.
 #[derive(Debug, Default)]
-pub(crate) struct VotesChecker {
+pub(crate) struct Votes {
     servers: LiteMap<usize, Applied>,
     leading: LiteMap<usize, Leading>,
     /// The disk of each server, and how far the log on each disk has ever reached.
@@ -119,7 +115,7 @@ impl Applied {
     }
 }
 
-impl Checker for VotesChecker {
+impl Property for Votes {
     fn name(&self) -> &'static str {
         "votes"
     }
@@ -135,7 +131,7 @@ impl Checker for VotesChecker {
         }
         if let Seen::Started(_) = seen {
             self.allowed.remove(&subject.node);
-        } else if let Seen::AllowsServers(servers) = seen {
+        } else if let Seen::Setting(Setting::AllowedServers(servers)) = seen {
             let allowed = self.allowed.entry(subject.node).or_default();
             allowed.iter_mut().for_each(|(_, until)| *until = now.min(*until));
             for server in servers {
@@ -271,6 +267,7 @@ mod tests {
 
     use super::super::sample::{Judge, lines_lost, peer};
     use super::*;
+    use crate::observation::{Fault, Internal};
 
     fn members(names: &[&str], joint: bool) -> Fact {
         let voters: Vec<PeerId> = names.iter().map(|name| peer(name)).collect();
@@ -296,7 +293,7 @@ mod tests {
         for (last, simulated, is_so) in [(60, true, false), (70, true, true), (60, false, true)] {
             let mut judge = judge();
             if simulated {
-                judge.see("a", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+                judge.see("a", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
             }
             judge.fact("c", opened(None)).expect("an empty disk");
             judge.fact("c", Fact::Appended { index: last, term: 1 }).expect("the beginning of the log");
@@ -308,7 +305,7 @@ mod tests {
     #[test]
     fn what_a_process_wrote_and_could_not_tell_counts() {
         let mut judge = judge();
-        judge.see("a", Seen::Drawn(&PublicKey([1; 32]))).expect("a key");
+        judge.see("a", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a key");
         for last_log in [None, Some(70)] {
             judge.fact("c", Fact::Opened { store: StoreId(2), last_log, term: 1 }).expect("it starts");
         }
@@ -359,17 +356,21 @@ mod tests {
             judge.fact("server-1", Fact::Linked { peer: peer(name), role: Role::Server }).expect("a link");
         }
         judge.fact("server-1", admits("d")).expect("it has no list");
-        judge.see("server-1", Seen::AllowsServers(&[peer("c")].into())).expect("a list");
+        judge.see("server-1", Seen::Setting(Setting::AllowedServers(&[peer("c")].into()))).expect("a list");
         judge.fact("server-1", admits("c")).expect("c is listed");
         judge.fact("server-1", admits("b")).expect("b has a vote");
         judge.fact("server-1", admits("d")).expect_err("d is not listed");
-        judge.see("server-1", Seen::Paces { period: RELOAD, deadline: RELOAD }).expect("a simulation");
-        judge.see("server-1", Seen::AllowsServers(&BTreeSet::new())).expect("another list");
+        judge
+            .see("server-1", Seen::Setting(Setting::RoundTiming { period: RELOAD, deadline: RELOAD }))
+            .expect("a simulation");
+        judge
+            .see("server-1", Seen::Setting(Setting::AllowedServers(&BTreeSet::new())))
+            .expect("another list");
         judge.fact("server-1", admits("c")).expect("it has not read the list yet");
         judge.pass(2 * RELOAD);
         judge.lie("client-1", Fact::GoesOn).expect("a Byzantine client has no say");
         judge.fact("server-1", admits("c")).expect_err("it had the time");
-        judge.see("server-1", Seen::Hindered { over: true }).expect("a freeze");
+        judge.see("server-1", Seen::Fault(Fault::Changed { over: true })).expect("a freeze");
         judge.fact("server-1", admits("c")).expect("it may not have had the time");
     }
 
@@ -425,7 +426,7 @@ mod tests {
         judge().fact("server-1", founding("c")).expect("real logs may lack earlier memberships");
         let (mut first, mut later) = (Judge::new(Votes::default()), judge());
         for judge in [&mut first, &mut later] {
-            judge.see("a", Seen::Drawn(&PublicKey([1; 32]))).expect("a simulation");
+            judge.see("a", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).expect("a simulation");
         }
         first.fact("server-1", founding("c")).expect("the first log");
         later.fact("server-1", founding("b")).expect("b has had a vote");

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::time::Time;
 
-use crate::catalog::{Named, alone, checkers};
-use crate::checker::Checker;
+use crate::catalog::{Named, all};
 use crate::cluster::Cluster;
 use crate::lite_set::LiteSet;
 use crate::observation::{Seen, Subject};
@@ -15,7 +14,7 @@ use crate::property::Property;
 #[derive(Debug)]
 pub struct Watch {
     cluster: Cluster,
-    properties: Vec<Box<dyn Checker>>,
+    properties: Vec<Box<dyn Property>>,
     /// For each of them, whether it [follows steps](Property::follows_steps).
     follow_steps: Vec<bool>,
     /// The properties that have been switched off.
@@ -33,14 +32,14 @@ impl Watch {
     /// Watches the properties that are always enabled, and the `named` ones.
     #[must_use]
     pub fn new(named: Named) -> Self {
-        let properties: Vec<_> = checkers().into_iter().chain(named.checkers()).collect();
+        let properties: Vec<_> = all().into_iter().chain(named.properties()).collect();
         let follow_steps = properties.iter().map(|property| property.follows_steps()).collect();
         Self { cluster: Cluster::default(), properties, follow_steps, waived: LiteSet::default(), named }
     }
 
     /// Like [`Self::new`], for a caller that reports every fault and has one clock for all nodes.
     ///
-    /// Other watches assume this only from the first [`Seen::Paces`] or [`Seen::Drawn`] on.
+    /// Other watches assume this only from the first [`Setting::RoundTiming`] or [`Internal::Drawn`] on.
     #[must_use]
     pub fn simulated(named: Named) -> Self {
         Self { cluster: Cluster::simulated(), ..Self::new(named) }
@@ -49,7 +48,7 @@ impl Watch {
     /// A fresh instance of the watched property with this name.
     #[must_use]
     pub fn fresh(&self, name: &str) -> Option<Box<dyn Property>> {
-        Self::new(self.named).properties.into_iter().find(|property| property.name() == name).map(alone)
+        Self::new(self.named).properties.into_iter().find(|property| property.name() == name)
     }
 
     /// How many cases each property has checked, unless it was waived.
@@ -123,9 +122,8 @@ impl Watch {
 
     /// How many finalized rounds had an anonymity set of each size.
     #[must_use]
-    #[doc(alias = "anonymity_sets")]
-    pub fn crowds(&self) -> BTreeMap<u64, u64> {
-        self.properties.iter().find_map(|property| property.crowds()).cloned().unwrap_or_default()
+    pub fn anonymity_sets(&self) -> BTreeMap<u64, u64> {
+        self.properties.iter().find_map(|property| property.anonymity_sets()).cloned().unwrap_or_default()
     }
 }
 

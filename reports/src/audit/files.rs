@@ -12,9 +12,9 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_reports_format::audit_log::{Header, Reader};
 use zipnet_reports_format::blocks::{Damage, Flaw};
 use zipnet_reports_format::input;
+use zipnet_reports_format::words::{counted, printable};
 
 use super::clocks::Sample;
-use crate::words::{counted, printable};
 
 /// An audit log, which may be compressed with gzip. It is read more than once.
 #[derive(Clone, Debug)]

@@ -2,10 +2,10 @@
 
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_properties::{self as properties, Cluster, Fault, Property, Seen, Subject};
 
 use super::check::{Check, Judgement};
 use super::merge::{Event, Placed};
-use crate::properties::{self, Property, Seen, Subject};
 
 /// The audited properties, each with the part of it that the logs of servers and aggregators can show.
 const CLAIMS: [(&str, &str); 11] = [
@@ -33,6 +33,7 @@ pub fn need_simulation() -> Vec<&'static str> {
 pub(super) struct Properties {
     all: Vec<(Box<dyn Property>, &'static str, Option<Judgement>)>,
     subjects: Vec<Option<Subject>>,
+    cluster: Cluster,
     begin: Option<i64>,
 }
 
@@ -41,7 +42,7 @@ impl Properties {
         let claim = |name| CLAIMS.iter().find(|(known, _)| *known == name).map(|(_, claim)| *claim);
         let all =
             properties::all().into_iter().filter_map(|it| claim(it.name()).map(|claim| (it, claim, None)));
-        Self { all: all.collect(), subjects: Vec::new(), begin: None }
+        Self { all: all.collect(), subjects: Vec::new(), cluster: Cluster::default(), begin: None }
     }
 
     pub(super) fn see(&mut self, placed: &Placed<'_>) {
@@ -54,7 +55,7 @@ impl Properties {
             name: header.name(),
             peer: header.node,
             role: header.role,
-            liar: false,
+            is_byzantine: false,
         });
         let since = u64::try_from(time.saturating_sub(*self.begin.get_or_insert(time))).unwrap_or_default();
         let lost;
@@ -64,12 +65,14 @@ impl Properties {
                 lost = Fact::LinesLost { count: *count };
                 (Seen::Fact(&lost), None)
             }
-            Event::Replaced => (Seen::DiskLost, None),
+            Event::Replaced => (Seen::Fault(Fault::DiskLost), None),
             Event::Ended(Some(code)) => (Seen::Exited { code: *code }, None),
             Event::Ended(None) => (Seen::Killed, None),
         };
+        let now = Time(since.saturating_mul(1_000));
+        self.cluster.see(now, subject, seen);
         for (property, _, violation) in self.all.iter_mut().filter(|(.., violation)| violation.is_none()) {
-            let broken = property.see(Time(since.saturating_mul(1_000)), subject, seen).err();
+            let broken = property.see(now, subject, seen, &self.cluster).err();
             *violation = broken.map(|detail| Judgement::Violated { detail, at });
         }
     }

@@ -5,11 +5,11 @@
 //! began.
 
 use zipnet_facts::Level;
+use zipnet_reports_format::words::printable;
+use zipnet_reports_format::{Failure, Verdict};
 
 use super::{Event, Events};
 use crate::effect::Effect;
-use crate::words::printable;
-use crate::{Failure, Verdict};
 
 /// The event that says most about a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -145,8 +145,10 @@ fn is_action(event: &Event<'_>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_reports_format::{Class, Seconds};
+
     use super::*;
-    use crate::{Class, Seconds, sample};
+    use crate::sample;
 
     const RUN: &str = r#"0 0 server-1 note start server-1 1 #00
 1 0 server-2 note start server-2 1 #00

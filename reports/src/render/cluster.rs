@@ -5,9 +5,8 @@ use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-
-use crate::words::{counted, counted_len, printable};
-use crate::{ClusterResult, Failure, Finding, RunResult, Trend, Verdict};
+use zipnet_reports_format::words::{counted, counted_len, printable};
+use zipnet_reports_format::{ClusterResult, Failure, Finding, RunResult, Trend, Verdict};
 
 /// Failing runs, grouped by how they failed. The order in which they are added makes no difference.
 #[derive(Clone, Debug, Default)]

@@ -3,8 +3,7 @@
 use core::time::Duration;
 
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-
-use crate::{Seconds, Verdict};
+use zipnet_reports_format::{Seconds, Verdict};
 
 /// One scenario in a JUnit file.
 #[derive(Clone, Debug, PartialEq, Eq)]

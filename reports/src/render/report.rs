@@ -7,12 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 use maud::{DOCTYPE, Html, html};
 use sha2::{Digest as _, Sha256};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
+use zipnet_reports_format::words::{amount, markdown, markdown_code, printable};
+pub use zipnet_reports_format::words::{counted, counted_len, time};
+use zipnet_reports_format::{Failure, NOTHING_LEFT_BEHIND, RunResult, Seconds, StepOutcome, Verdict};
 
 use crate::events::{Events, Focus};
 use crate::render::cluster::{Alike, Clusters, Example};
-use crate::words::{amount, markdown, markdown_code, printable};
-pub use crate::words::{counted, counted_len, time};
-use crate::{Caveat, Failure, NOTHING_LEFT_BEHIND, RunResult, Seconds, StepOutcome, Verdict};
 
 mod causes;
 mod detail;
@@ -78,8 +78,6 @@ pub struct Report {
     properties: BTreeMap<String, Checked>,
     /// The text of each scenario file.
     sources: BTreeMap<String, String>,
-    /// By scenario file: the warnings that its result line does not have.
-    added_warnings: BTreeMap<String, Vec<Caveat>>,
     /// By scenario file and seed: the kept trace, relative to the page.
     traces: BTreeMap<(String, u64), String>,
     /// The same for the pages that show these traces.
@@ -124,13 +122,6 @@ impl Report {
             Line::Scenario(scenario) => self.scenarios.push((**scenario).clone()),
             Line::Sweep(sweep) => self.sweeps.push((**sweep).clone()),
         }
-    }
-
-    /// Adds the warnings of a scenario's runs.
-    #[deprecated(note = "put them into `ScenarioResult::not_covered`")]
-    pub fn add_warnings(&mut self, scenario: &str, warnings: &[String]) {
-        let caveats = warnings.iter().map(|text| Caveat::warning(text));
-        self.added_warnings.entry(scenario.to_owned()).or_default().extend(caveats);
     }
 
     /// Adds the result of one run.
@@ -342,7 +333,7 @@ impl Report {
         html! {
             details class={ "scenario " (overview::filter(scenario)) } {
                 summary { span class=(class(&scenario.outcome)) { (self.label_of(scenario)) } " " (scenario.title)
-                    @if let count @ 1.. = self.caveats_of(scenario).filter(|it| it.is_warning()).count() { " (" (counted_len(count, "warning")) ")" }
+                    @if let count @ 1.. = scenario.not_covered.iter().filter(|it| it.is_warning()).count() { " (" (counted_len(count, "warning")) ")" }
                 }
                 // A link to an element inside opens the details.
                 p id=(scenario.name) {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
+use zipnet_reports_format::words::{shortened, with_names};
 
 use crate::effect::Effect;
 use crate::events::{Event, Events};
-use crate::words::{shortened, with_names};
 
 const LETTERS_MAX: usize = 200;
 

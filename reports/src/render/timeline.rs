@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_facts::Fact;
 use zipnet_reports_format::trace::DISK_IS_SOUND;
+use zipnet_reports_format::words::printable;
 
 use crate::effect::{Decoded, Effect, Milestone};
 use crate::events::{Event, Events};
-use crate::words::printable;
 
 /// A period between two events, such as a step, a round or a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,10 +2,10 @@
 
 use toml::de::DeValue;
 use toml_writer::{ToTomlValue as _, TomlStringBuilder};
+use zipnet_facts::duration;
 
 use crate::body::{Argument, Body, Shape};
 use crate::diagnostic::Kind;
-use crate::duration;
 use crate::node::{NodeRef, Nodes, Role, Which};
 use crate::omission::LeavesKind;
 use crate::reader::{Reader, Value, found};

@@ -26,8 +26,6 @@ pub struct Listing {
     pub scenarios: Vec<PathBuf>,
     /// The canaries in subfolders named [`CANARIES`], which run only if they are named.
     pub canaries: Vec<PathBuf>,
-    /// The files that are not scenarios, such as `Cargo.toml`.
-    others: Vec<PathBuf>,
 }
 
 /// The [scenarios](Listing::scenarios) that a path stands for.
@@ -36,13 +34,6 @@ pub struct Listing {
 /// As [`Listing::of`].
 pub fn list(path: &Path) -> io::Result<Vec<PathBuf>> {
     Listing::of(path).map(|listing| listing.scenarios)
-}
-
-/// The TOML files below a folder that [`list`] leaves out, apart from the canaries.
-#[deprecated(note = "`list` leaves out no scenario but those in `Listing::canaries`")]
-#[must_use]
-pub fn left_out(path: &Path) -> Vec<PathBuf> {
-    Listing::of(path).map(|listing| listing.others).unwrap_or_default()
 }
 
 impl Listing {
@@ -92,7 +83,7 @@ impl Listing {
     fn add_by_content(&mut self, file: PathBuf, is_among_canaries: bool) {
         let list = match keys(&file) {
             Some(keys) if is_among_canaries && keys.contains("canary") => &mut self.canaries,
-            Some(keys) if !KEYS.iter().any(|key| keys.contains(*key)) => &mut self.others,
+            Some(keys) if !KEYS.iter().any(|key| keys.contains(*key)) => return,
             Some(_) | None => &mut self.scenarios,
         };
         list.push(file);

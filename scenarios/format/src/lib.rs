@@ -52,5 +52,4 @@ pub use diagnostic::{Diagnostic, Kind};
 pub use folder::list;
 pub use read::{can_take_effect, read, read_recorded};
 pub use scenario::{Resolved, Scenario};
-pub use zipnet_facts::duration;
 pub use zipnet_scenarios_values::{choice, value, words};

@@ -3,12 +3,11 @@
 use serde_json::{Map, Value as Json, json};
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_facts::VARIABLES;
+use zipnet_facts::duration::TERM_PATTERN;
 use zipnet_facts::variable::Holds;
 
 use crate::argument::IMAGE_LEN_MAX;
 use crate::body::{Argument as _, Shape};
-use crate::doc;
-use crate::duration::TERM_PATTERN;
 use crate::env::is_set_by_engine;
 use crate::floors::{MinOperators, MinParticipants, MinServers};
 use crate::node::Nodes;
@@ -16,10 +15,10 @@ use crate::omission::LeavesKind;
 use crate::params::{MessageBytes, RowBytes};
 use crate::runbook::RUNBOOKS;
 use crate::scenario::{ACTIONS_MAX, BANDWIDTH_KIB_MAX, Schema};
-use crate::tuning;
 use crate::value::{Draw, Int, Span};
 use crate::verbs::{PlaceTable, Row, tables};
 use crate::words::{Cause, Guard, Layout, Metric, Property, Stat, Word};
+use crate::{doc, tuning};
 
 /// The schema as text, as it is checked in under `schema/scenario.v2.json`.
 #[must_use]

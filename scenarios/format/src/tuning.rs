@@ -6,7 +6,7 @@ use crate::body::{Body, Shape};
 use crate::diagnostic::Kind;
 use crate::reader::found;
 
-/// Each constant with its minimum and maximum. `zipnet_node::tuning` explains what they mean.
+/// Each constant with its minimum and maximum. `zipnet_link::config::tuning` explains what they mean.
 pub const TUNING: [(&str, u64, u64); 10] = [
     ("snapshot_every", 20, 100_000),
     ("keep_after_snapshot", 0, 100_000),

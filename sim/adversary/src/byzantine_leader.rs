@@ -16,11 +16,11 @@ use zipnet_core::types::id::{PeerId, RaftId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{AnnouncedState, Announcement, Command, Disclaimer, Header, Message};
+use zipnet_link::connection::frame;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{
     Command as Bytecode, Entry, LogId, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::frame;
 use zipnet_node::world::Channel;
 
 use super::overheard::{Heard, Opened, Overheard};

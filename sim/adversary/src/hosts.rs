@@ -13,7 +13,7 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Disclaimer, Message, Record, RecordSignature};
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::Channel;
 
 use super::parts::protocol;

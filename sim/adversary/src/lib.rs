@@ -67,8 +67,6 @@ mod signed_mutator;
 mod stranger;
 mod ticks;
 
-#[doc(hidden)]
-pub use self::PublicRoundData as Hearsay;
 pub use self::overheard::Overheard;
 pub use self::public_replay::{Recorded, unprompted_every};
 pub use self::quote_replay::Shown;

@@ -4,10 +4,9 @@ use bytes::Bytes;
 use zipnet_core::crypto::key::Signature;
 use zipnet_core::layout::coded::{Decoded, Entry, LotRange};
 use zipnet_core::types::bitmap::Bitmap;
-use zipnet_core::wire;
-use zipnet_core::wire::broadcast;
 use zipnet_core::wire::message::{Disclaimer, Header, Message, RosterServer};
-use zipnet_node::frame::Frame;
+use zipnet_core::wire::{self, broadcast};
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 

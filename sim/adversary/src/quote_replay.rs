@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_sim_world::util::lock;
 
 /// The latest attestation evidence that each node presented. Clones share state.

@@ -64,7 +64,7 @@ impl Script {
     pub(super) fn hears(&mut self, from: PeerId, channel: Channel, message: &[u8]) -> bool {
         match (self, channel) {
             (Self::Signatures { frames, raft, .. }, Channel::Control) => match frame(message) {
-                Some(zipnet_node::frame::Frame::Hello(_)) => raft.greeted(from),
+                Some(zipnet_link::connection::frame::Frame::Hello(_)) => raft.greeted(from),
                 other => other.iter().for_each(|frame| frames.remember(frame)),
             },
             (Self::Signatures { raft, .. }, Channel::Consensus | Channel::Bulk) => {
@@ -106,7 +106,7 @@ impl Script {
     }
 }
 
-fn encode(frames: &[zipnet_node::frame::Frame]) -> Vec<Bytes> {
+fn encode(frames: &[zipnet_link::connection::frame::Frame]) -> Vec<Bytes> {
     frames.iter().map(|frame| frame.encode().into()).collect()
 }
 

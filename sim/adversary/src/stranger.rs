@@ -18,8 +18,8 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::{
     ClientBatch, Header, HeaderSignature, LiveHeader, Message, Record, RecordSignature, RosterServer,
 };
+use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::consensus::codec::{self, Reply};
-use zipnet_node::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_node::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
 use zipnet_node::world::{Address, Channel};
 use zipnet_scenarios_values::words::Deviation;

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use ring::digest::{Context, SHA256};
 use serde_json::{Map, json};
 use zipnet_facts::formats::{self, Format};
-use zipnet_reports::Build;
+use zipnet_reports_format::Build;
 
 use crate::embedded::{self, Embedded};
 use crate::live::process::{own_binary, own_path};

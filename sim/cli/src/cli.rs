@@ -9,15 +9,14 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{Args, ColorChoice, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 
 use crate::about;
 use crate::embedded::{self, Embedded};
 use crate::inspect::{conform, explore, export, query, trace};
 use crate::live::process::{self, Guard};
 use crate::search::{branch, crash, explain, shrink};
-use crate::sweep::merge;
-use crate::sweep::one;
+use crate::sweep::{merge, one};
 use crate::ui::streams::{Format, finish, note, to_stdout};
 use crate::ui::terminal;
 

@@ -24,4 +24,3 @@ mod ui;
 pub use cli::main;
 pub use embedded::Embedded;
 pub use releases::add_previous;
-pub use zipnet_reports::Exit;

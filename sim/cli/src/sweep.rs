@@ -16,8 +16,8 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, mpsc};
 
-use zipnet_reports::baseline::Baselines;
-use zipnet_reports::{Exit, Mode, Plan};
+use zipnet_reports_format::baseline::Baselines;
+use zipnet_reports_format::{Exit, Mode, Plan};
 use zipnet_sim_world::util::lock;
 
 use self::one::Extra;

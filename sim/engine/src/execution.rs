@@ -56,7 +56,7 @@ pub async fn carry_out<S: Site>(
     };
 
     let mut result = result::build(&mut run, chance, finding);
-    run.site().weigh(&mut result.counts).await;
+    run.site().measure_memory(&mut result.counts).await;
     Ok(Some(result))
 }
 
@@ -95,7 +95,7 @@ fn start_nodes<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let scenario = run.scenario();
     always::waive_unlisted(scenario, run.site());
     if let Some(canary) = &scenario.canary {
-        let planted = run.site().plant(canary.defect.name());
+        let planted = run.site().inject_defect(canary.defect.name());
         planted.map_err(|refusal| run.failures().unsupported_at("canary", 1, refusal))?;
     }
     procedure::record_disk_histories(run);
@@ -123,7 +123,7 @@ async fn linger<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let events_max = limits.max_events / 10 * 9;
 
     while run.now() < deadline && run.cluster.site().events() < events_max {
-        run.wait_until(run.now().after(S::LOOK).min(deadline)).await?;
+        run.wait_until(run.now().after(S::POLL_INTERVAL).min(deadline)).await?;
     }
     Ok(())
 }

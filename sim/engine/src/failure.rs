@@ -190,7 +190,7 @@ impl<'r, S: Site> Failures<'r, S> {
         let name = self.cluster.name(node);
         let mut detail = format!("{name} ended with {}{}", exit.how, self.context());
         // A site with further diagnostics already shows these lines with every failure.
-        if self.cluster.site().more().is_none() {
+        if self.cluster.site().further_diagnostics().is_none() {
             let lines = self.last_lines(node, &detail);
             detail.push_str(&format!("\nits last lines:{lines}"));
         }
@@ -245,7 +245,7 @@ impl<'r, S: Site> Failures<'r, S> {
         let summary = detail.lines().next().unwrap_or_default();
         site.note(&format!("{} {}: {summary}", finding.verdict, finding.property));
 
-        if let Some(diagnostics) = site.more() {
+        if let Some(diagnostics) = site.further_diagnostics() {
             let failed = cast.all().find(|(_, member)| Some(&member.name) == finding.node.as_ref());
             if let Some((node, member)) = failed {
                 let lines = self.last_lines(node, &detail);

@@ -238,7 +238,7 @@ impl Faults {
                 None
             }
         });
-        site.wire(self.wires.paths(link_faults));
+        site.set_network(self.wires.paths(link_faults));
     }
 
     fn injections(&self) -> impl Iterator<Item = &Injection> {
@@ -282,7 +282,7 @@ fn cut_power<S: Site>(schedule: &mut Schedule, processes: &mut Processes<'_, S>)
     for index in 0..schedule.injections().len() {
         let Injection { node, ends, impairment } = schedule.injections()[index];
         let Impairment::PowerFailing { disk, deadline } = impairment else { continue };
-        if deadline > now && !processes.site().is_frozen(node) {
+        if deadline > now && !processes.site().has_disk_failed(node) {
             continue;
         }
 

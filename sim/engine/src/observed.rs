@@ -19,7 +19,7 @@ pub(crate) use self::rounds::LastRound;
 use self::rounds::Rounds;
 use self::series::CodedSeries;
 use crate::site::cast::{Cast, NodeId};
-use crate::site::{Started, Told};
+use crate::site::{NodeReport, Started};
 
 mod log;
 mod node;
@@ -237,7 +237,7 @@ impl ObservedState {
         self.nodes[node].set_byzantine(is_byzantine);
     }
 
-    pub(crate) fn record_report(&mut self, node: NodeId, now: Time, report: Told) {
+    pub(crate) fn record_report(&mut self, node: NodeId, now: Time, report: NodeReport) {
         self.sequence += 1;
         self.nodes[node].log_mut().count_line(&report, self.sequence, now);
 

@@ -6,7 +6,7 @@ use zipnet_scenarios_format::words::DiskFate;
 use crate::cluster::Cluster;
 use crate::failure::{EarlyEnd, Failures, StepResult, Timeline};
 use crate::site::cast::{Hint, NodeId};
-use crate::site::{Heard, Site, Stop};
+use crate::site::{NodeEvent, Site, Stop};
 use crate::state::{Machines, Progress};
 use crate::vacuity::Effects;
 
@@ -48,11 +48,13 @@ impl<'r, S: Site> Processes<'r, S> {
 
     /// Collects the nodes' reports. It fails the run if a process has exited unexpectedly.
     pub(crate) fn drain_events(&mut self) -> StepResult {
-        let events = self.site().hear().map_err(|stop| self.stopped(stop))?;
+        let events = self.site().drain_events().map_err(|stop| self.stopped(stop))?;
         for event in events {
             match event {
-                Heard::Told { node, at, told } => self.cluster.observed_mut().record_report(node, at, told),
-                Heard::Ended { node, asked } => {
+                NodeEvent::Reported { node, at, told } => {
+                    self.cluster.observed_mut().record_report(node, at, told)
+                }
+                NodeEvent::Ended { node, asked } => {
                     self.cluster.observed_mut().record_end(node);
                     self.check_exit(node, asked)?;
                 }

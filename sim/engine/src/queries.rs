@@ -1,6 +1,6 @@
 //! Questions about the current state of the cluster that both conditions and checks ask. An error says what was seen instead.
 
-use zipnet_node::status::{Diagnostic, Status};
+use zipnet_link::status::{Diagnostic, Status};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::value::Int;
 use zipnet_scenarios_format::words::{Cause, Metric, Reason, Word as _};
@@ -205,7 +205,7 @@ mod tests {
     use std::fs;
     use std::path::Path;
 
-    use zipnet_node::status;
+    use zipnet_link::status;
     use zipnet_scenarios_format::verbs::Condition;
     use zipnet_scenarios_format::{list, read};
 
@@ -213,7 +213,7 @@ mod tests {
 
     #[test]
     fn every_cause_of_a_node_can_be_asked_for() {
-        for &name in status::Cause::ALL_NAMES {
+        for &name in status::Cause::NAMES {
             assert!(Cause::ALL.iter().any(|(_, word, _)| *word == name), "no scenario can ask for {name}");
         }
     }
@@ -224,7 +224,7 @@ mod tests {
         let notes = [&crate::failure::STALL_NOTES[..], &others].concat();
         for (cause, word, _) in Cause::ALL {
             for name in cause.names() {
-                assert!(status::Cause::ALL_NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");
+                assert!(status::Cause::NAMES.contains(&name) || notes.contains(&name), "{word}: {name}");
             }
         }
     }
@@ -267,7 +267,7 @@ mod tests {
             }
         }
         let missing: Vec<_> =
-            status::Cause::ALL_NAMES.iter().copied().filter(|name| !waited_for.contains(name)).collect();
+            status::Cause::NAMES.iter().copied().filter(|name| !waited_for.contains(name)).collect();
         assert!(missing.is_empty(), "no scenario brings about {missing:?}");
     }
 }

@@ -86,7 +86,7 @@ impl<'a, S: Site> Run<'a, S> {
             if now >= deadline {
                 return Ok(());
             }
-            let next = deadline.min(now.after(S::LOOK)).min(self.faults.next_deadline());
+            let next = deadline.min(now.after(S::POLL_INTERVAL)).min(self.faults.next_deadline());
             self.site().sleep(next.since(now).max(Duration::from_millis(1))).await;
             self.effects.nodes_ran(self.cluster.site());
         }
@@ -98,7 +98,7 @@ impl<'a, S: Site> Run<'a, S> {
 
     /// Waits for one polling interval.
     pub(crate) async fn wait_briefly(&mut self) -> StepResult {
-        self.wait(S::LOOK).await
+        self.wait(S::POLL_INTERVAL).await
     }
 
     /// Lets time pass until a value is available.

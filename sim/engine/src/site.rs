@@ -5,37 +5,37 @@
 
 pub mod cast;
 pub(crate) mod effective;
+mod faults;
 pub(crate) mod images;
 pub mod platforms;
+mod processes;
+mod queries;
 pub mod tuning;
 pub mod wires;
 
 use core::fmt;
 use core::time::Duration;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::RequestId;
-use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
+use zipnet_core::types::id::{Digest, GroupId, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
-use zipnet_node::config::ClientList;
-use zipnet_node::status::Status;
 use zipnet_properties::{Named, Violation, sentence};
 use zipnet_reports_format::delivery::{Delivery, Verdicts};
 use zipnet_reports_format::{Checkpoint, Counts, Related};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::{Deployment, Expectation, Image};
 use zipnet_scenarios_format::verbs::Always;
-use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Hosting, Update};
+use zipnet_scenarios_format::words::{self, Update};
 
-#[doc(hidden)]
-pub use self::NodeFault as Ailment;
-use self::cast::{Cast, Hint, NodeId};
+use self::cast::{Cast, NodeId};
+pub use self::faults::Faults;
 pub use self::images::Upgrade;
-use self::wires::Paths;
+pub use self::processes::Processes;
+pub use self::queries::Queries;
 
 const NO_READERS: &str = "only a simulation has archives and resuming readers";
 
@@ -43,15 +43,16 @@ const NO_READERS: &str = "only a simulation has archives and resuming readers";
 ///
 /// Calls that are not async take no time that the run could observe.
 #[expect(async_fn_in_trait, reason = "a run is one thread, so its futures need not be `Send`")]
-pub trait Site {
+pub trait Site: Processes + Faults + Queries {
     /// The longest polling interval.
-    #[doc(alias = "POLL_INTERVAL")]
-    const LOOK: Duration;
+    const POLL_INTERVAL: Duration;
 
     /// Whether some properties cannot observe their cases here.
     const HIDES_CASES: bool = false;
+
     /// How long some runs go on after the procedure.
     const LINGERS: Duration;
+
     /// How long a running node may take to use a replaced allow-list, if it does not do so at once.
     const LIST_RELOAD: Option<Duration> = None;
 
@@ -71,8 +72,7 @@ pub trait Site {
     ///
     /// # Errors
     /// Why the run does not go on.
-    #[doc(alias = "drain_events")]
-    fn hear(&mut self) -> Result<Vec<Heard>, Stop>;
+    fn drain_events(&mut self) -> Result<Vec<NodeEvent>, Stop>;
 
     /// Runs the final checks, after all events from before the end of the run have been collected.
     ///
@@ -94,297 +94,8 @@ pub trait Site {
     /// Writes something into the record of the run.
     fn note(&self, text: &str);
 
-    /// Injects a defect.
-    ///
-    /// # Errors
-    /// If that is not possible here.
-    fn plant(&mut self, defect: &str) -> Result<(), Refusal>;
-
-    // Node control and fault injection.
-
-    /// Whether the node's process is running.
-    fn is_up(&self, node: NodeId) -> bool;
-
-    /// How the latest process ended, if it ended by itself.
-    fn exit(&self, node: NodeId) -> Option<&Ended>;
-
-    /// Starts a process. A process that is already running is left alone.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn start(&mut self, node: NodeId, hint: &Hint) -> Result<Started, Refusal>;
-
-    /// How much longer the platform may take for the first quote of a process, which handles no signal before.
-    fn first_quote_within(&self, _node: NodeId) -> Duration {
-        Duration::ZERO
-    }
-
-    /// Requests a graceful shutdown; [`Site::hear`] reports the exit.
-    fn terminate(&mut self, node: NodeId);
-
-    /// Kills a process; what it wrote is kept.
-    ///
-    /// # Errors
-    /// If the host fails to do it.
-    fn kill(&mut self, node: NodeId) -> Result<(), Stop>;
-
-    /// Schedules a disk failure at one of the next operations. Returns whether that is supported.
-    fn arm(&mut self, node: NodeId, operations: u64) -> bool;
-
-    /// How many operations the disk of a node has made, if that is known.
-    fn operations(&self, node: NodeId) -> Option<u64>;
-
-    /// Cancels a scheduled disk failure.
-    fn disarm(&mut self, node: NodeId);
-
-    /// Whether the disk has failed.
-    fn is_frozen(&self, node: NodeId) -> bool;
-
-    /// Cuts the power of a machine.
-    ///
-    /// # Errors
-    /// If the host fails to do it.
-    fn crash(&mut self, node: NodeId, disk: DiskFate) -> Result<(), Stop>;
-
-    /// Freezes a process.
-    fn pause(&mut self, node: NodeId);
-
-    /// Suspends the machine of a process until [`Site::resume`].
-    ///
-    /// # Errors
-    /// If that is not supported here.
-    fn suspend(&mut self, _: NodeId) -> Result<(), Refusal> {
-        Err(Refusal("these machines cannot be suspended".to_owned()))
-    }
-
-    /// Keeps the monotonic clocks of a suspended machine from counting that time. Call it just before [`Site::resume`].
-    fn hide_suspension(&mut self, _: NodeId) {}
-
-    /// Lets a frozen process go on.
-    fn resume(&mut self, node: NodeId);
-
-    /// Injects a machine fault that persists across processes. Returns false if it is not supported here.
-    #[doc(alias = "inject_fault")]
-    fn afflict(&mut self, node: NodeId, node_fault: NodeFault) -> bool;
-
-    /// Removes that fault.
-    fn cure(&mut self, node: NodeId, node_fault: NodeFault);
-
-    /// Resets the connections of a node, which counts as a fault of every node. Returns whether that is supported.
-    fn reset(&mut self, node: NodeId) -> bool;
-
-    /// Corrupts this many pages on the disk of a machine.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn damage(&mut self, node: NodeId, how: words::Damage, pages: u64) -> Result<(), Refusal>;
-
-    /// Changes the fault state of a machine's disk.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn change_disk(&mut self, node: NodeId, state: words::Disk) -> Result<(), Refusal>;
-
-    /// Steps the clock of a machine forward or back. Returns whether that is supported.
-    fn set_clock(&mut self, node: NodeId, seconds: i64) -> bool;
-
-    /// Deletes the state folder of a machine on which nothing runs.
-    ///
-    /// # Errors
-    /// If the host fails to do it.
-    fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop>;
-
-    /// Replaces the state of a machine on which nothing runs by the result of its migration from format 1.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn migrate(&mut self, _: NodeId) -> Result<(), Refusal> {
-        Err(Refusal("only a simulation can start a node from state format 1".to_owned()))
-    }
-
-    /// Gives a machine on which nothing runs an address that it has not listened on before.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn change_address(&mut self, _: NodeId) -> Result<(), Refusal> {
-        Err(Refusal("only a simulation can change the address of a node".to_owned()))
-    }
-
-    /// Changes how the web server of an archive answers.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn serve(&mut self, _: NodeId, _: Hosting) -> Result<(), Refusal> {
-        Err(Refusal(NO_READERS.to_owned()))
-    }
-
-    /// Damages the files of a reader that is down. Returns whether it had stored anything.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn corrupt(&mut self, _: NodeId, _: words::Corruption) -> Result<bool, Refusal> {
-        Err(Refusal(NO_READERS.to_owned()))
-    }
-
-    /// Withholds a server's signatures of its next records for a while.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn delay_signatures(&mut self, _: NodeId, _records: u64, _: Duration) -> Result<(), Refusal> {
-        Err(Refusal("only a simulation can delay signatures".to_owned()))
-    }
-
-    /// Whether a server has withheld a signature since the last [`Site::delay_signatures`].
-    fn has_withheld(&self, _: NodeId) -> bool {
-        false
-    }
-
-    /// How many logs an archive holds, if a reader with these pins can read all of it offline.
-    ///
-    /// # Errors
-    /// Its first flaw, in words that follow its name.
-    fn verify_archive(&self, _: NodeId, _pins: &[NodeId]) -> Result<u64, String> {
-        Err("is not a simulated archive".to_owned())
-    }
-
-    /// The saved positions of an archive or a resuming reader, with its current log last.
-    ///
-    /// # Errors
-    /// Why there are none.
-    fn positions(&self, _: NodeId) -> Result<Vec<(LogId, Round, Digest)>, Refusal> {
-        Err(Refusal(NO_READERS.to_owned()))
-    }
-
-    /// How many gaps a reader has reported, if it has caught up.
-    ///
-    /// # Errors
-    /// How far it is, in words that follow its name.
-    fn caught_up(&self, _: NodeId) -> Result<u64, String> {
-        Err("is not a simulated reader".to_owned())
-    }
-
-    /// Installs another binary, which the next process runs.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn install(&mut self, node: NodeId, upgrade: &Upgrade) -> Result<(), Refusal>;
-
-    /// Changes the nodes' TDX platforms or their attestation policy.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    async fn platform(&mut self, nodes: &[NodeId], change: &PlatformChange) -> Result<(), Refusal>;
-
-    /// Sets a node's Byzantine behaviour. Returns whether its reports can no longer be trusted.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn deviate(&mut self, node: NodeId, deviation: Deviation) -> Result<bool, Refusal>;
-
     /// Stops checking this property.
     fn waive(&mut self, property: &str);
-
-    /// Applies these network conditions.
-    fn wire(&mut self, paths: Paths);
-
-    /// Records everything ever written to the disk of a machine, for [`Site::scan_for_keys`].
-    fn keep_history(&mut self, node: NodeId);
-
-    // Requests to nodes.
-
-    /// The longest payload that the binary of a node takes, in bytes.
-    fn payload_bytes(&self, node: NodeId) -> usize;
-
-    /// Submits a message to a client and returns its request ID.
-    ///
-    /// # Errors
-    /// What the client failed to do.
-    async fn publish(&mut self, node: NodeId, message: Submission) -> Result<RequestId, String>;
-
-    /// Submits a message without waiting for the result. A client that is down, still starting or overloaded drops it.
-    fn chat(&mut self, node: NodeId, message: Submission);
-
-    /// Sends an operator command to a server.
-    ///
-    /// # Errors
-    /// The server's error response.
-    async fn order(&mut self, server: NodeId, order: &Order) -> Result<(), String>;
-
-    /// Signs the next statement of the operator whose first server is `operator`, and publishes it like
-    /// `zipnet descriptor publish`. The error says why no node took it.
-    fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>>;
-
-    /// Like [`Site::publish_statement`], but hands the statement to every running node. Those in `except` get another one
-    /// with the same number, which keeps the operator's servers.
-    ///
-    /// # Errors
-    /// Why that is not possible here.
-    fn equivocate(&mut self, operator: NodeId, servers: &[NodeId], except: &[NodeId]) -> Result<(), Refusal>;
-
-    /// Replaces a node's file of allowed clients with these counted ones and [`Cast::pending_clients`].
-    ///
-    /// # Errors
-    /// If the file cannot be written.
-    fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop>;
-
-    /// Replaces the allowed servers in a server's files.
-    ///
-    /// # Errors
-    /// If a file cannot be written.
-    fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop>;
-
-    /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
-    async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;
-
-    /// The status of a node. None if it does not respond.
-    async fn status(&self, node: NodeId) -> Option<Status>;
-
-    /// A description that one of these running nodes should never have got. `None` also if the nodes make no offers.
-    async fn find_forbidden_offer(&self, _honest: &[NodeId]) -> Option<String> {
-        None
-    }
-
-    /// How the notes of these running nodes differ from what their operators have applied.
-    async fn find_wrong_offer_note(&self, _honest: &[NodeId]) -> Option<String> {
-        None
-    }
-
-    /// Whether a node reports that it is ready, and the accompanying text.
-    ///
-    /// # Errors
-    /// The node's error response.
-    async fn readiness(&self, node: NodeId) -> Result<(bool, String), String>;
-
-    /// A server's prediction of the effect of a step.
-    ///
-    /// # Errors
-    /// The server's error response.
-    async fn plan(&self, node: NodeId, step: words::Plan, server: PeerId) -> Result<Foreseen, String>;
-
-    /// The group of a server, as text.
-    async fn group(&self, node: NodeId) -> Option<String>;
-
-    /// A metric in thousandths, summed over its labels.
-    fn metric(&self, node: NodeId, name: &str) -> Option<u64>;
-
-    /// What is left in the state folder of a node, if anything is.
-    ///
-    /// # Errors
-    /// If that cannot be determined.
-    fn left_on_disk(&self, node: NodeId) -> Result<Option<String>, String>;
-
-    /// Scans the current and past disk contents of a machine for round keys.
-    fn scan_for_keys(&self, node: NodeId) -> Later<Judged>;
-
-    /// Whether writes that were not synced were ever lost.
-    fn writes_were_lost(&self) -> bool;
-
-    /// How many such writes were lost. By default, only the first counts.
-    fn lost_writes(&self) -> u64 {
-        self.writes_were_lost().into()
-    }
-
-    // Results.
 
     /// The actions that were skipped or only imitated here.
     fn left_out(&self) -> Vec<String>;
@@ -398,8 +109,7 @@ pub trait Site {
     fn cannot_tell(&self, always: &Always) -> Option<&'static str>;
 
     /// Where to find more diagnostics than the node's last log lines.
-    #[doc(alias = "further_diagnostics")]
-    fn more(&self) -> Option<String>;
+    fn further_diagnostics(&self) -> Option<String>;
 
     /// How often things happened so far, beside rounds and elections, and how many messages of each kind nodes have sent.
     fn counted(&self) -> (Counts, BTreeMap<String, u64>);
@@ -423,8 +133,7 @@ pub trait Site {
     fn outcome(&self) -> Outcome;
 
     /// Adds the nodes' memory use, where it can be measured. This ends the nodes, so it must be the last call.
-    #[doc(alias = "measure_memory")]
-    async fn weigh(&mut self, _: &mut Counts) {}
+    async fn measure_memory(&mut self, _: &mut Counts) {}
 }
 
 /// A fault that degrades a node without stopping it.
@@ -447,17 +156,17 @@ pub enum NodeFault {
 }
 
 /// An event collected from a node.
-#[expect(clippy::large_enum_variant, reason = "nearly all of them are told")]
+#[expect(clippy::large_enum_variant, reason = "nearly all of them are reports")]
 #[derive(Debug)]
-pub enum Heard {
+pub enum NodeEvent {
     /// A node reported something.
-    Told {
+    Reported {
         /// The reporting node.
         node: NodeId,
         /// The time of the report.
         at: Time,
         /// The report.
-        told: Told,
+        told: NodeReport,
     },
     /// A process ended by itself.
     Ended {
@@ -481,7 +190,7 @@ pub struct LinePlace {
 
 /// A node's report.
 #[derive(Clone, Debug)]
-pub enum Told {
+pub enum NodeReport {
     /// A fact.
     Fact(Fact),
     /// A raw log line.
@@ -495,7 +204,7 @@ pub enum Told {
     },
 }
 
-impl Told {
+impl NodeReport {
     /// The stable name of what happened.
     pub(crate) fn name(&self) -> Option<Cow<'static, str>> {
         match self {

@@ -136,7 +136,7 @@ fn write<S: Site>(
 
     let message =
         Submission { payload, deadline: deadline.or(join_deadline(progress.scenario())), withdraw_after };
-    cluster.site_mut().chat(client, message);
+    cluster.site_mut().submit(client, message);
 }
 
 fn item(workload: &Workload, why_not: Option<&str>) -> Item {

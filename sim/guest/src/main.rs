@@ -17,14 +17,14 @@ use clap::error::ErrorKind;
 use clap::{Parser, Subcommand};
 use zipnet_core::types::id::Role;
 use zipnet_input::Replacement;
-use zipnet_node::attestation::{Platform, Quoting};
-use zipnet_prod::{flags, process};
+use zipnet_link::connection::attestation::{Platform, Quoting};
+use zipnet_process::{flags, process};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::measurement::{Measurement, ReportData};
 use zipnet_tdx::verifier::Verifier;
 use zipnet_tdx_mock::placement::{Placement, Quotes};
 use zipnet_tdx_mock::platform::{Guest, Machine};
-use zipnet_world::attestation::Trust;
+use zipnet_transport::attestation::Trust;
 
 /// A node in a simulated TDX guest. Only for tests: it trusts a vendor that does not exist.
 #[derive(Debug, Parser)]

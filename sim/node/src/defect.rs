@@ -15,8 +15,8 @@ use zipnet_core::crypto::key::{PublicKey, Signature};
 use zipnet_core::layout::coded::{Code, Decoded, LotRange};
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire::message::Header;
-use zipnet_properties::Seen;
 use zipnet_properties::remembered::Remembering;
+use zipnet_properties::{Internal, Seen};
 use zipnet_sim_world::chain::{NodeIndex, Tamper};
 use zipnet_sim_world::decodings;
 use zipnet_sim_world::loops::Loop;
@@ -27,8 +27,6 @@ mod busy;
 mod historic;
 mod leak;
 
-#[doc(hidden)]
-pub use self::PropertyProbe as Onlooker;
 use self::busy::LOOPS;
 use self::historic::Historic;
 use self::leak::LEAKS;
@@ -344,16 +342,16 @@ impl Checks for Defects {
     const OBSERVES: bool = true;
 
     fn mixed(&self, mixed: &Mixed<'_>) {
-        self.probe.show(Seen::Mixed(mixed));
+        self.probe.show(Seen::Internal(Internal::Mixed(mixed)));
     }
 
     fn signed(&self, record: &Digest) {
-        self.probe.show(Seen::Signed(record));
+        self.probe.show(Seen::Internal(Internal::Signed(record)));
     }
 
     fn announced(&self, own: PublicKey) -> PublicKey {
         let announced = self.announced.instead_of(own);
-        self.probe.show(Seen::Drawn(&own));
+        self.probe.show(Seen::Internal(Internal::Drawn(&own)));
         announced
     }
 

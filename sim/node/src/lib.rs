@@ -6,8 +6,9 @@
 
 use core::pin::Pin;
 
-use zipnet_node::config::Config;
-use zipnet_node::node::{self, Controls, Exit};
+use zipnet_link::config::Config;
+use zipnet_link::control::{Controls, Exit};
+use zipnet_node::node;
 use zipnet_sim_world::SimWorld;
 
 use crate::defect::Defects;

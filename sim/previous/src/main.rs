@@ -78,6 +78,6 @@ impl Release for Previous {
 }
 
 fn main() -> ExitCode {
-    zipnet_sim::cli::add_previous(&Previous);
+    zipnet_sim_cli::add_previous(&Previous);
     zipnet_sim::cli::main().into()
 }

@@ -16,10 +16,10 @@ use old_node::node::{self, Handle};
 use old_node::server::plan::{Plan, Step as OldStep};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::ExitCode;
-use zipnet_node::config::{Build, Config, Part};
-use zipnet_node::node::{Controls, Exit};
+use zipnet_link::config::{Build, Config, Part};
+use zipnet_link::control::{Controls, Exit};
 use zipnet_node::server::plan::Step;
-use zipnet_node::status::Status;
+use zipnet_link::status::Status;
 use zipnet_scenarios_format::words::{Metric, Word as _};
 use zipnet_sim_engine::site::{Foreseen, Retired};
 use zipnet_sim_simulated::previous::{Launch, Process, Program};
@@ -49,7 +49,7 @@ pub(crate) fn launch(Launch { peer, env, config, observer }: Launch<'_>) -> (Arc
     };
     let metrics = Metrics::new(Time(now().0), config.instance.name(), by_wire(&peer), &info, floor);
     let events = Events { metrics: Arc::new(Mutex::new(metrics)), observer };
-    let (handle, mut old_controls) = node::control();
+    let (handle, mut old_controls) = zipnet_link::control::control();
     let process = Arc::new(Node { handle: handle.clone(), metrics: Arc::clone(&events.metrics) });
     let program = move |machine, checks, controls: Controls| {
         if let Some(archive) = controls.archive() {

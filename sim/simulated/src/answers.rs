@@ -12,7 +12,7 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::util::lock;
 
 /// A node's report, with its time.
-type Told = (NodeId, Time, Fact);
+type NodeReport = (NodeId, Time, Fact);
 
 /// The answers of one run. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -23,7 +23,7 @@ struct Recording {
     /// For each submission by a step: why the client refused the message, if it did.
     refusals: VecDeque<Option<String>>,
     /// The outcomes of messages, with the time at which the engine collected each.
-    outcomes: VecDeque<(Time, Told)>,
+    outcomes: VecDeque<(Time, NodeReport)>,
 }
 
 impl Answers {
@@ -36,13 +36,13 @@ impl Answers {
     }
 
     /// Keeps the outcomes among these reports.
-    pub(super) fn record_outcomes(&self, now: Time, told: &[Told]) {
+    pub(super) fn record_outcomes(&self, now: Time, told: &[NodeReport]) {
         let outcomes = told.iter().filter(|(.., fact)| matches!(fact, Fact::Published { .. }));
         lock(&self.0).outcomes.extend(outcomes.map(|outcome| (now, outcome.clone())));
     }
 
     /// Takes the outcomes that had been collected by this time.
-    pub(super) fn replay_outcomes(&self, now: Time) -> Vec<Told> {
+    pub(super) fn replay_outcomes(&self, now: Time) -> Vec<NodeReport> {
         let outcomes = &mut lock(&self.0).outcomes;
         let due = outcomes.partition_point(|(collected, _)| *collected <= now);
         outcomes.drain(..due).map(|(_, outcome)| outcome).collect()

@@ -5,7 +5,7 @@ use core::time::Duration;
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::crypto::tree::Tree;
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
 use zipnet_sim_world::runtime::SimRuntime;
 use zipnet_sim_world::util::identity_of;
 

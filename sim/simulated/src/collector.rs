@@ -15,11 +15,11 @@ use zipnet_core::step::Step;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::{Fact, Level};
-use zipnet_node::event::Event;
+use zipnet_link::event::Event;
+use zipnet_link::status;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::status;
 use zipnet_properties::history::History;
-use zipnet_properties::{self as properties, Named, Seen, Subject, Watch};
+use zipnet_properties::{self as properties, Answer, Fault, Internal, Named, Seen, Subject, Watch};
 use zipnet_reports_format::PreviousRelease;
 use zipnet_reports_format::effect::{Effect, Unlogged};
 use zipnet_scenarios_format::value::Span;
@@ -30,8 +30,7 @@ use zipnet_sim_world::chain::{Kind, NodeIndex, Recorder, View};
 use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::runtime::{current_node, now};
 use zipnet_sim_world::supplement::Supplement;
-use zipnet_sim_world::util::count;
-use zipnet_sim_world::util::lock;
+use zipnet_sim_world::util::{count, lock};
 
 use super::activity::Activity;
 use super::ledger::Ledger;
@@ -182,7 +181,7 @@ impl Collector {
 
     /// A disk was emptied.
     pub(super) fn disk_lost(&self, node: NodeId, now: Time) {
-        self.state().judge(node, now, Seen::DiskLost);
+        self.state().judge(node, now, Seen::Fault(Fault::DiskLost));
     }
 
     pub(super) fn has_fault(&self, node: NodeId) -> bool {
@@ -197,7 +196,7 @@ impl Collector {
     pub(super) fn hindered(&self, node: NodeId, now: Time, what: &str, over: bool) {
         let mut state = self.state();
         if let Some(over) = state.change_fault(node, what, over) {
-            state.judge(node, now, Seen::Hindered { over });
+            state.judge(node, now, Seen::Fault(Fault::Changed { over }));
         }
     }
 
@@ -205,14 +204,14 @@ impl Collector {
     pub(super) fn signatures_delayed(&self, node: NodeId, now: Time, over: bool) {
         let mut state = self.state();
         if let Some(over) = state.change_fault(node, "late signatures", over) {
-            state.judge(node, now, Seen::SignaturesDelayed { over });
+            state.judge(node, now, Seen::Fault(Fault::SignaturesDelayed { over }));
         }
     }
 
     /// Records that a process is frozen, or runs again.
     pub(super) fn paused(&self, node: NodeId, now: Time, over: bool) {
         self.hindered(node, now, PAUSE, over);
-        self.look(node, now, Seen::Paused { over });
+        self.look(node, now, Seen::Fault(Fault::Paused { over }));
     }
 
     /// Stops checking this property.
@@ -245,10 +244,10 @@ impl Collector {
     pub(super) fn lies(&self, node: NodeId, now: Time, liar: bool) {
         let mut state = self.state();
         if let Some(known) = state.nodes.get_mut(node) {
-            known.subject.liar = liar;
+            known.subject.is_byzantine = liar;
         }
         if liar {
-            state.judge(node, now, Seen::Deviates);
+            state.judge(node, now, Seen::Fault(Fault::Deviates));
         }
     }
 
@@ -272,7 +271,8 @@ impl Collector {
     /// Handles an operation of a node's keyring.
     pub(super) fn look(&self, node: NodeId, now: Time, seen: Seen<'_>) {
         let mut state = self.state();
-        if let (Seen::Drawn(key), Some(peer)) = (seen, state.nodes.get(node).map(|known| known.subject.peer))
+        if let (Seen::Internal(Internal::Drawn(key)), Some(peer)) =
+            (seen, state.nodes.get(node).map(|known| known.subject.peer))
         {
             state.announced.entry(peer).or_default().insert(*key);
         }
@@ -281,14 +281,14 @@ impl Collector {
 
     /// Checks a node's status, and its metrics at that moment if that is due.
     pub(super) fn shows(&self, node: NodeId, now: Time, view: &status::View) {
-        self.look(node, now, Seen::Status(view));
+        self.look(node, now, Seen::Answer(Answer::Status(view)));
         let page =
             self.state().nodes.get_mut(node).filter(|known| known.scrape_at <= now).and_then(|known| {
                 known.scrape_at = now.after(SCRAPE_INTERVAL);
                 Some(known.metrics.as_ref()?.render(now))
             });
         if let Some(page) = page {
-            self.look(node, now, Seen::Scraped(&page));
+            self.look(node, now, Seen::Answer(Answer::Scraped(&page)));
         }
     }
 
@@ -315,13 +315,13 @@ impl Collector {
         held.extend(view.finalized.map(|last| ("zipnet_round_participants", u64::from(last.participants))));
         for (name, held) in held {
             let Some(shown) = self.metrics(node, |metrics| metrics.total(name)) else { return };
-            self.look(node, now, Seen::Gauge { name, shown, held });
+            self.look(node, now, Seen::Answer(Answer::Gauge { name, shown, held }));
         }
     }
 
     /// The number of finalized rounds for each anonymity set size.
-    pub(super) fn crowds(&self) -> BTreeMap<u64, u64> {
-        self.state().watch.crowds()
+    pub(super) fn anonymity_sets(&self) -> BTreeMap<u64, u64> {
+        self.state().watch.anonymity_sets()
     }
 
     /// How many cases each property has checked.
@@ -483,13 +483,16 @@ impl State {
         match seen {
             Seen::Fact(fact) => self.activity.logged(node, now, fact),
             Seen::Step(Step::Took { effects, .. }) => self.activity.computed(node, now, effects),
-            Seen::Status(view) => self.activity.showed(node, view),
+            Seen::Answer(Answer::Status(view)) => self.activity.showed(node, view),
             _ => {}
         }
         // The event itself was recorded before it was shown.
         let event = self.recorder.events().saturating_sub(1);
         self.history.add(event, now, &known.subject, seen);
-        let mut all = [seen].into_iter().chain(stored.iter().map(Seen::Stored)).chain(founder);
+        let mut all = [seen]
+            .into_iter()
+            .chain(stored.iter().map(|stored| Seen::Internal(Internal::Stored(stored))))
+            .chain(founder);
         let is_excused = &mut |violation: &_| {
             let previous = self.installed.iter().flat_map(Installed::previous_nodes);
             self.waivers.excuse(violation, previous.map(|node| &self.nodes[node].subject))
@@ -537,17 +540,19 @@ impl State {
 /// No fact says whether a round is a repeat.
 fn opened_repeat(supplement: Supplement<'_>) -> Option<Seen<'_>> {
     let Supplement::Opened { header, .. } = supplement else { return None };
-    header.repeat.map(|_| Seen::OpensRepeat(header.round))
+    header.repeat.map(|_| Seen::Internal(Internal::OpensRepeat(header.round)))
 }
 
 /// What the properties see after the fact.
 const fn beyond_facts(supplement: Supplement<'_>) -> Option<Seen<'_>> {
     match supplement {
         Supplement::Finalized(record) | Supplement::RecordSeen { record, is_past: false, .. } => {
-            Some(Seen::Record(record))
+            Some(Seen::Internal(Internal::Record(record)))
         }
-        Supplement::Sealed { header, request: Some(request) } => Some(Seen::Sealed { request, header }),
-        Supplement::FileFailed => Some(Seen::FileFailed),
+        Supplement::Sealed { header, request: Some(request) } => {
+            Some(Seen::Internal(Internal::Sealed { request, header }))
+        }
+        Supplement::FileFailed => Some(Seen::Fault(Fault::FileFailed)),
         Supplement::Exiting(code) => Some(Seen::Exited { code: code.number() }),
         _ => None,
     }

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::types::id::{Digest, PeerId, Role};
+use zipnet_link::config::{Config, Part};
 use zipnet_link::connection::offer::{Offer, PeerOffer, Revision};
-use zipnet_node::config::{Config, Part};
-use zipnet_node::status::Status;
+use zipnet_link::status::Status;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::runtime::SimRuntime;
 use zipnet_sim_world::util::count;

@@ -11,7 +11,7 @@ use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::slot::Payload;
 use zipnet_core::machine::{Done, Job};
 use zipnet_core::types::id::{Epoch, Role, UniqueId};
-use zipnet_properties::{Seen, slots};
+use zipnet_properties::{Fault, Internal, Seen, slots};
 use zipnet_sim_node::defect::{Announced, Defects, PropertyProbe};
 use zipnet_sim_world::random::Random;
 
@@ -35,8 +35,8 @@ impl Impostor {
         let (copied, shown) = (Announced::default(), probe.clone());
         copied.copy(Some(announces));
         let checks = defects.announcing(copied).watched_by(PropertyProbe::new(move |seen| {
-            if let Seen::Mixed(guess) = seen {
-                shown.show(Seen::PadsGuessed(guess));
+            if let Seen::Internal(Internal::Mixed(guess)) = seen {
+                shown.show(Seen::Fault(Fault::PadsGuessed(guess)));
             }
         }));
         let keyring =
@@ -47,11 +47,13 @@ impl Impostor {
     /// Does what the keyring of the client has just done.
     pub(super) fn follow(&mut self, seen: Seen<'_>) {
         let job = match seen {
-            Seen::Drawn(_) => {
+            Seen::Internal(Internal::Drawn(_)) => {
                 self.epoch = self.epoch.next();
                 Job::MakeBundle { epoch: self.epoch, fresh_key: true }
             }
-            Seen::Mixed(Mixed { header, what: Mixture::Envelope { payload }, .. }) => {
+            Seen::Internal(Internal::Mixed(Mixed {
+                header, what: Mixture::Envelope { payload }, ..
+            })) => {
                 let written = Payload::new(payload.unwrap_or_default(), &header.params)
                     .expect("the client has sealed it");
                 let (epoch, cover) = (self.epoch, payload.is_none());
@@ -71,6 +73,6 @@ impl Impostor {
             Done::SealedCoded { envelope, entry } => (envelope, slots::section(entry)),
             _ => return,
         };
-        self.probe.show(Seen::SlotGuessed { header: envelope.header, slot });
+        self.probe.show(Seen::Fault(Fault::SlotGuessed { header: envelope.header, slot }));
     }
 }

@@ -10,7 +10,7 @@ use zipnet_core::wire::message::{Command, Message};
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
 use zipnet_node::world::Channel;
-use zipnet_properties::Seen;
+use zipnet_properties::{Internal, Seen};
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::now;
@@ -37,7 +37,11 @@ impl Inspector {
         if let Command::SignRecord(signature) = command
             && signature.server == self.peer
         {
-            self.collector.look(self.node, now(), Seen::Vouches { record: signature.record });
+            self.collector.look(
+                self.node,
+                now(),
+                Seen::Internal(Internal::Vouches { record: signature.record }),
+            );
         }
     }
 }
@@ -97,7 +101,9 @@ impl Tap for Inspector {
             let mut asked = lock(&self.asked);
             // A Byzantine node may reuse a request number, which makes the response ambiguous.
             if asked.remove(&(from, number)).is_none() {
-                asked.extend(claim.map(|(term, index)| ((from, number), Seen::Acknowledges { term, index })));
+                asked.extend(claim.map(|(term, index)| {
+                    ((from, number), Seen::Internal(Internal::Acknowledges { term, index }))
+                }));
             }
         }
         self.behind.receives(from, channel, message)

@@ -18,12 +18,13 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
 use zipnet_core::wire::message::AnnouncedState;
 use zipnet_core::wire::message::Command::{SubmitAggregate, SubmitPartial};
+use zipnet_link::state_files::remembered;
 use zipnet_node::consensus::types::Payload;
 use zipnet_node::consensus::{Command, LOG_FILE, MACHINE_FILE, Members, codec};
+use zipnet_node::integrity;
 use zipnet_node::server::founding::{self, Former, Inherited};
 use zipnet_node::server::migration::{self, Contents, NODE_FILE};
 use zipnet_node::world::Disk;
-use zipnet_node::{integrity, remembered};
 use zipnet_sim_world::disk::DiskImage;
 use zipnet_sim_world::random::Random;
 

@@ -9,11 +9,11 @@ use openraft_rt::AsyncRuntime as _;
 use zipnet_core::crypto::digest::chain_digest;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{PeerId, Round};
-use zipnet_node::descriptor::{STATEMENTS_FILE, parse_statement};
-use zipnet_node::node::Handle;
+use zipnet_link::config::descriptor::{STATEMENTS_FILE, parse_statement};
+use zipnet_link::control::Handle;
+use zipnet_link::status::{NodeStatus, Nodes, View};
 use zipnet_node::server::members::ServerState;
-use zipnet_node::status::{NodeStatus, Nodes, View};
-use zipnet_properties::Seen;
+use zipnet_properties::{Answer, Seen};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::disk::DiskImage;
@@ -64,7 +64,7 @@ impl Machines {
                 if (has_turn || is_changing || !view.votes)
                     && let Some(flaw) = flaw_in_plans(&view)
                 {
-                    collector.look(node, now(), Seen::Misreports(flaw));
+                    collector.look(node, now(), Seen::Answer(Answer::Impossible(flaw)));
                 }
             });
         }
@@ -79,7 +79,7 @@ impl Machines {
         let collector = self.collector.clone();
         madsim::task::spawn(async move {
             let view = handle.view().await?;
-            collector.look(node, now(), Seen::Status(&view));
+            collector.look(node, now(), Seen::Answer(Answer::Status(&view)));
             Some(())
         });
     }
@@ -97,7 +97,11 @@ impl Machines {
                 flaw_in_parts(&handle, round).await,
                 flaw_in_table(&handle, view.me).await,
             ];
-            collector.look(node, now(), Seen::Misreports(flaws.into_iter().flatten().next()?));
+            collector.look(
+                node,
+                now(),
+                Seen::Answer(Answer::Impossible(flaws.into_iter().flatten().next()?)),
+            );
             Some(())
         });
     }

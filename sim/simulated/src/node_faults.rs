@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use zipnet_properties::Seen;
+use zipnet_properties::{Fault, Seen};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::NodeFault;
 use zipnet_sim_engine::site::cast::NodeId;
@@ -19,7 +19,7 @@ impl Machines {
         let whims =
             begins.then(|| self.simulation.random(&format!("whims {node} {}", now.0 / 1_000_000_000)));
         if matches!(node_fault, NodeFault::Repeats | NodeFault::Forges | NodeFault::Omits) {
-            self.collector.look(node, now, Seen::Tampers { over: !begins });
+            self.collector.look(node, now, Seen::Fault(Fault::Tampers { over: !begins }));
         }
         match node_fault {
             NodeFault::SlowDisk(takes) => {
@@ -32,7 +32,7 @@ impl Machines {
             }
             NodeFault::Drift(speed) => {
                 hinders("a drifting clock");
-                self.collector.look(node, now, Seen::Drifts { over: !begins });
+                self.collector.look(node, now, Seen::Fault(Fault::Drifts { over: !begins }));
                 host.processor().drift(now, if begins { speed } else { RIGHT });
             }
             NodeFault::Throttled(route, bandwidth) => {
@@ -42,18 +42,22 @@ impl Machines {
                 }
                 if begins {
                     let has_full_records = !self.compact_records;
-                    self.collector.look(node, now, Seen::RouteThrottled { bandwidth, has_full_records });
+                    self.collector.look(
+                        node,
+                        now,
+                        Seen::Fault(Fault::RouteThrottled { bandwidth, has_full_records }),
+                    );
                 }
                 hinders(&format!("throttled {route}"));
                 self.simulation.network().throttle(self.index(node), route, begins.then_some(bandwidth));
             }
             NodeFault::Repeats => {
-                self.collector.look(node, now, Seen::Repeats);
+                self.collector.look(node, now, Seen::Fault(Fault::Replays));
                 liar.repeat(begins);
             }
             NodeFault::Forges => {
                 hinders("forgeries");
-                self.collector.look(node, now, Seen::Repeats);
+                self.collector.look(node, now, Seen::Fault(Fault::Replays));
                 liar.forge(whims);
             }
             NodeFault::Omits => {
@@ -77,7 +81,7 @@ impl Machines {
             self.collector.look(
                 node,
                 self.simulation.now(),
-                Seen::WallClockJumps(Duration::from_secs(forward)),
+                Seen::Fault(Fault::WallClockJumps(Duration::from_secs(forward))),
             );
         }
     }

@@ -4,7 +4,7 @@ use core::iter::successors;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_properties::Seen;
+use zipnet_properties::{Internal, Seen, Setting};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::wires::Paths;
@@ -36,7 +36,10 @@ pub(super) fn delays(model: &Model) -> Seen<'static> {
         successors(Some(100_000_000), |lost: &u64| Some(lost * u64::from(model.loss_permille) / 1_000));
     let repetitions = (0..LOSSES_MAX).zip(lost.skip(1)).take_while(|(_, lost)| *lost > 1);
     let waits: Duration = repetitions.map(|(repetition, _)| model.retransmission(repetition)).sum();
-    Seen::Network { latency: model.latency.quantile(990), delay_max: model.latency.quantile(1_000) + waits }
+    Seen::Setting(Setting::Network {
+        latency: model.latency.quantile(990),
+        delay_max: model.latency.quantile(1_000) + waits,
+    })
 }
 
 impl Machines {
@@ -84,7 +87,7 @@ impl Machines {
             if !excess.is_zero()
                 && let Some(node) = with(Role::Client).or_else(|| with(Role::Aggregator))
             {
-                self.collector.look(node, now, Seen::Delayed(excess));
+                self.collector.look(node, now, Seen::Internal(Internal::Delayed(excess)));
             }
         }
         self.backed_up.extract_if(.., |_, until| *until <= now).for_each(|(node, _)| backlog(node, true));

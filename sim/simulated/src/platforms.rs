@@ -5,9 +5,9 @@ use core::time::Duration;
 use std::sync::Arc;
 
 use openraft_rt::AsyncRuntime as _;
-use zipnet_node::attestation::{Attestation, Platform, Quoting, Shows};
-use zipnet_node::event::Event;
-use zipnet_properties::Seen;
+use zipnet_link::connection::attestation::{Attestation, Platform, Quoting, Shows};
+use zipnet_link::event::Event;
+use zipnet_properties::{Seen, Setting};
 use zipnet_scenarios_format::words;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::platforms::Begun;
@@ -29,7 +29,7 @@ impl Machines {
         let gate = platforms.gate(node);
         let begun = platforms.begin(node, gates_clients);
         let image = begun.as_ref().and_then(|begun| begun.image.clone());
-        self.collector.look(node, now(), Seen::Runs { image: image.as_deref() });
+        self.collector.look(node, now(), Seen::Setting(Setting::Image { image: image.as_deref() }));
         self.show_admitted(node);
         begun.map_or_else(Attestation::default, |begun| {
             self.get_mut(node).quoted_by = self.simulation.now().after(QUOTE.1);
@@ -44,7 +44,7 @@ impl Machines {
         if let Some((images, clients)) =
             self.platforms.as_ref().and_then(|platforms| platforms.admitted(node))
         {
-            self.collector.look(node, now(), Seen::Admits { images, clients });
+            self.collector.look(node, now(), Seen::Setting(Setting::Manifest { images, clients }));
         }
     }
 

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
-use zipnet_node::config::Config;
-use zipnet_node::node::{Controls, Exit};
+use zipnet_link::config::Config;
+use zipnet_link::control::{Controls, Exit};
+use zipnet_link::status::Status;
 use zipnet_node::server::plan::Step;
-use zipnet_node::status::Status;
 use zipnet_scenarios_format::Scenario;
 use zipnet_sim_engine::site::{Foreseen, Retired};
 use zipnet_sim_node::defect::Defects;
@@ -75,7 +75,7 @@ pub trait Process: fmt::Debug + Send + Sync {
     /// What `zipnet plan` says about a step.
     fn plan(&self, step: Step) -> BoxFuture<'static, Option<Foreseen>>;
 
-    /// See [`zipnet_node::node::Handle::retire`].
+    /// See [`zipnet_link::control::Handle::retire`].
     fn retire(
         &self,
         dead: Option<PeerId>,

@@ -20,9 +20,10 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_facts::variable::HISTORY_DAYS;
 use zipnet_link::config::descriptor::history_text;
-use zipnet_node::config::{Config, Part};
-use zipnet_node::event::{Event, Observer as _};
-use zipnet_node::node::{Controls, Exit, Handle};
+use zipnet_link::config::{Config, Part};
+use zipnet_link::control::{Controls, Exit, Handle};
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer as _;
 use zipnet_node::world::{Disk as _, World as _};
 use zipnet_properties::Seen;
 use zipnet_properties::reading::{MemberList, Read};
@@ -33,6 +34,7 @@ use zipnet_reader::{
     Queue, Settings, Writer,
 };
 use zipnet_scenarios_format::words::Metric;
+use zipnet_sim_engine::site::Processes as _;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_node::defect::Defects;

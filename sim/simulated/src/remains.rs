@@ -5,8 +5,8 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE, codec};
 use zipnet_node::server::founding::{self, Former};
-use zipnet_properties::Seen;
 use zipnet_properties::model::Stored;
+use zipnet_properties::{Internal, Seen};
 use zipnet_sim_world::disk::{DiskCounts, DiskImage};
 use zipnet_sim_world::random::Random;
 
@@ -49,13 +49,13 @@ impl Remains {
             Seen::Fact(Fact::Truncated { .. } | Fact::SnapshotInstalled { .. }) => {
                 (WORTH_A_LOOK, WORTH_A_LOOK)
             }
-            Seen::Acknowledges { term, index } if (term, index) > self.acknowledged => {
+            Seen::Internal(Internal::Acknowledges { term, index }) if (term, index) > self.acknowledged => {
                 let (before, _) = core::mem::replace(&mut self.acknowledged, (term, index));
                 if before < term { (32, WORTH_A_LOOK) } else { (0, 32) }
             }
             Seen::Fact(Fact::VoteSynced { .. }) => (8, WORTH_A_LOOK),
             Seen::Fact(Fact::SnapshotTaken { .. }) => (4, WORTH_A_LOOK),
-            Seen::Vouches { .. } => (1, WORTH_A_LOOK),
+            Seen::Internal(Internal::Vouches { .. }) => (1, WORTH_A_LOOK),
             // Terms start over in another log.
             Seen::Fact(Fact::Opened { .. }) => {
                 (self.acknowledged, self.last) = Default::default();
@@ -81,7 +81,8 @@ impl Remains {
     pub(super) fn founder(&self, server: &PeerId, seen: Seen<'_>) -> Option<Seen<'static>> {
         let Seen::Fact(Fact::Opened { store, .. }) = seen else { return None };
         let former = Former::from_text(&self.platter.text(founding::FILE)?)?;
-        (former.store_of(server) == Some(*store)).then_some(Seen::Founds { is_recorded: former.taken })
+        (former.store_of(server) == Some(*store))
+            .then_some(Seen::Internal(Internal::Founds { is_recorded: former.taken }))
     }
 
     fn read(&self) -> Option<Stored> {

@@ -10,14 +10,15 @@ use zipnet_facts::ExitCode;
 use zipnet_facts::variable::{
     ALLOWED_SERVERS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, KEY_LIFETIME, SECRET, SECRET_FILE,
 };
+use zipnet_link::config::tuning::{ROUND_DEADLINE, Tuning};
+use zipnet_link::config::{Config, Part, parse_duration, read_files};
 use zipnet_link::connection::allowance::Allowance;
-use zipnet_node::config::{Config, Part, parse_duration, read_files};
-use zipnet_node::event::{Event, Observer};
+use zipnet_link::control::Exit;
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer;
 use zipnet_node::metrics::BuildInfo;
-use zipnet_node::node::{self, Exit};
-use zipnet_node::tuning::{ROUND_DEADLINE, Tuning};
-use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
+use zipnet_properties::{Seen, Setting};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::Started;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
@@ -122,7 +123,7 @@ impl Machines {
         let checks = self.checks(node).watched_by(self.probe(node, config, leaking.clone()));
         let attestation = self.attestation(node, gates_clients);
         if exempts_readers {
-            self.collector.look(node, now, Seen::ExemptsReaders);
+            self.collector.look(node, now, Seen::Setting(Setting::ExemptsReaders));
         }
         if let Ok((config, _)) = &mut configured {
             let rekey_s = if lifetime.is_some() { config.tuning.rekey_s } else { tuning.rekey_s };
@@ -135,7 +136,7 @@ impl Machines {
             if let Part::Client(part) = &mut config.part {
                 part.requires_countersignatures = requires;
             }
-            self.collector.look(node, now, Seen::Configured(config));
+            self.collector.look(node, now, Seen::Setting(Setting::Config(config)));
         }
         let (previous, old_program) = release
             .zip(configured.as_ref().ok())
@@ -143,7 +144,7 @@ impl Machines {
                 release.launch(Launch { peer, env: &env, config, observer: self.observer(node) })
             })
             .unzip();
-        let (handle, mut controls) = node::control();
+        let (handle, mut controls) = zipnet_link::control::control();
         let application = (reads || self.is_member(node)).then(|| self.application(node, &handle));
         let history = self.history(node);
         if role == Role::Aggregator
@@ -226,12 +227,12 @@ impl Machines {
         match &config.part {
             Part::Client(part) => {
                 pins = &part.pins;
-                show(Seen::Insists { pins });
+                show(Seen::Setting(Setting::Pins { pins }));
             }
             Part::Reader(part) => pins = &part.pins,
             Part::Server(part) => {
-                show(Seen::Paces { period: part.round_period, deadline });
-                part.allowed.iter().for_each(|servers| show(Seen::AllowsServers(servers)));
+                show(Seen::Setting(Setting::RoundTiming { period: part.round_period, deadline }));
+                part.allowed.iter().for_each(|servers| show(Seen::Setting(Setting::AllowedServers(servers))));
             }
             Part::Aggregator(_) => {}
         }
@@ -239,12 +240,12 @@ impl Machines {
             let machine = self.get(node);
             if machine.unsaved_intervals > 0 {
                 let kept = crate::monitoring::stored_statements(machine.host.platter()).unwrap_or_default();
-                show(Seen::KeptStatements(&kept));
+                show(Seen::Setting(Setting::StoredStatements(&kept)));
             }
-            show(Seen::Described { operators: &descriptor.operators, pins });
+            show(Seen::Setting(Setting::Descriptor { operators: &descriptor.operators, pins }));
         }
         if usize::try_from(config.strangers_max).is_ok_and(|most| most < self.cast.len()) {
-            show(Seen::Cramped);
+            show(Seen::Setting(Setting::PeerLimitTooLow));
         }
     }
 

@@ -10,8 +10,8 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::RequestId;
-use zipnet_node::node::{Handle, Receipt};
-use zipnet_properties::Seen;
+use zipnet_link::control::{Handle, Receipt};
+use zipnet_properties::{Answer, Request, Seen};
 use zipnet_sim_engine::site::Submission;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::chain::View;
@@ -47,7 +47,7 @@ impl Machines {
                 self.announce_expiry(node, request, wait);
             }
         } else if self.simulation.recorder().view() == View::Whole {
-            self.collector.look(node, now(), Seen::Submits { request, within });
+            self.collector.look(node, now(), Seen::Request(Request::Submit { request, within }));
         } else if let Some(wait) = message.deadline {
             // The runs that are compared need the same timers, so their clients set none for deadlines.
             self.withdraw_after(node, handle.clone(), NO_MESSAGE, wait + Duration::from_millis(1));
@@ -74,7 +74,7 @@ impl Machines {
         let collector = self.collector.clone();
         madsim::task::spawn(async move {
             SimRuntime::sleep(wait.saturating_sub(Duration::from_millis(1))).await;
-            collector.look(node, now(), Seen::Expires(request));
+            collector.look(node, now(), Seen::Request(Request::Withdraw(request)));
         });
     }
 
@@ -83,7 +83,7 @@ impl Machines {
         let collector = self.collector.clone();
         madsim::task::spawn(async move {
             SimRuntime::sleep(wait).await;
-            collector.look(node, now(), Seen::Expires(request));
+            collector.look(node, now(), Seen::Request(Request::Withdraw(request)));
             handle.expire(request);
         });
     }
@@ -104,7 +104,7 @@ impl Submissions {
         let publisher = async move {
             let mut receipt = call.await?.ok()?;
             let got = poll_fn(|context| receipt.poll_with_participants(context)).await;
-            Some(Seen::Receipt { request, got })
+            Some(Seen::Answer(Answer::Receipt { request, got }))
         };
         let mut waiting = (client, publisher.boxed_local());
         if is_waiting(&mut waiting, &mut self.receipts) {

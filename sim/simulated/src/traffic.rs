@@ -9,11 +9,11 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_link::connection::download::Chunk;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 use zipnet_node::world::Channel;
-use zipnet_properties::Seen;
 use zipnet_properties::access::Access;
 use zipnet_properties::authenticity::{MARK, Traffic};
+use zipnet_properties::{Fault, Internal, Seen};
 use zipnet_sim_adversary::Liar;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::network::Tap;
@@ -66,7 +66,11 @@ impl Tap for Observed {
     fn sends(&self, to: PeerId, channel: Channel, message: Bytes) -> Vec<(Channel, Bytes)> {
         self.collector.activity(|activity| activity.sent(self.node, &to, channel, &message));
         if channel == Channel::Protocol {
-            self.collector.look(self.node, now(), Seen::Transmits { to, bytes: &message });
+            self.collector.look(
+                self.node,
+                now(),
+                Seen::Internal(Internal::Transmits { to, bytes: &message }),
+            );
         }
         if self.is_private && self.role != Role::Client && tells_of_rounds(self.peer, to, channel, &message) {
             self.collector.look(self.node, now(), Seen::Access(Access::Serves(to)));
@@ -87,14 +91,14 @@ impl Tap for Observed {
         for (_, other) in sent.iter().filter(|(channel, it)| *channel == Channel::Protocol && *it != message)
         {
             if let Ok(Message::Record { record, .. }) = wire::decode(other) {
-                self.collector.look(self.node, now(), Seen::ForgesRecord(record.digest()));
+                self.collector.look(self.node, now(), Seen::Fault(Fault::ForgesRecord(record.digest())));
             }
         }
         sent
     }
 
     fn throttled(&self, by: PeerId) {
-        self.collector.look(self.node, now(), Seen::Throttled(by));
+        self.collector.look(self.node, now(), Seen::Internal(Internal::Throttled(by)));
     }
 
     fn receives(&self, peer: PeerId, channel: Channel, message: &Bytes) -> bool {

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_scenarios::Scenario;
-use zipnet_scenarios::words::{Guard, Word as _};
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::words::{Guard, Word as _};
 
 use crate::support::{read_scenario, shipped};
 
@@ -13,7 +13,7 @@ fn every_property_finds_a_defect_and_every_defect_is_found() {
     for canary in &canaries {
         assert!(canary.median_seeds.is_some(), "the canary of {} lacks `median_seeds`", canary.defect.name());
     }
-    for property in zipnet_reports::properties::all() {
+    for property in zipnet_properties::all() {
         let name = property.name();
         assert!(canaries.iter().any(|canary| canary.property.name() == name), "{name} has no canary");
     }
@@ -31,5 +31,5 @@ fn every_property_finds_a_defect_and_every_defect_is_found() {
 }
 
 fn folder(name: &str) -> impl Iterator<Item = Scenario> {
-    zipnet_scenarios::list(&shipped(name)).unwrap().into_iter().map(|path| read_scenario(&path))
+    zipnet_scenarios_format::list(&shipped(name)).unwrap().into_iter().map(|path| read_scenario(&path))
 }

@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use zipnet_reports::events::Events;
 use zipnet_reports::timeline::spans;
-use zipnet_reports::trace::{Trace, Writer};
+use zipnet_reports_format::trace::{Trace, Writer};
 
 use super::sweep;
 use crate::folder::Folder;

@@ -5,8 +5,8 @@ use zipnet_facts::variable as var;
 use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_link::connection::transport::Address;
-use zipnet_sim::disk::Trouble;
-use zipnet_sim::runtime::now;
+use zipnet_sim_world::disk::Trouble;
+use zipnet_sim_world::runtime::now;
 
 use crate::take;
 use crate::testbed::{Node, Session, Testbed, locators, simulate, sleep_s};

@@ -13,8 +13,8 @@ use zipnet_link::connection::frame::{Frame, Refusal};
 use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::NotTaken;
 use zipnet_link::event::Event;
-use zipnet_sim::disk::Trouble;
-use zipnet_sim::world::util::lock;
+use zipnet_sim_world::disk::Trouble;
+use zipnet_sim_world::util::lock;
 
 use crate::take;
 use crate::testbed::{Deployment, FakeGate, FakePlatform, Node, Testbed, settle, simulate, sleep_s};

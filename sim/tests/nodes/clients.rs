@@ -5,7 +5,7 @@ use std::time::Duration;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::variable as var;
 use zipnet_link::event::Event;
-use zipnet_sim::network::Model;
+use zipnet_sim_world::network::Model;
 
 use crate::testbed::{Deployment, Node, simulate, sleep_s};
 
@@ -87,7 +87,7 @@ fn envelopes_do_not_pile_up_on_a_slow_uplink() {
         let slow = Model { bandwidth: Some(2_000), ..Model::local() };
         testbed.network().set_model(client, deployment.aggregator.host.index(), slow);
         sleep_s(60).await;
-        let backlog = testbed.network().drained_at(client).since(zipnet_sim::runtime::now());
+        let backlog = testbed.network().drained_at(client).since(zipnet_sim_world::runtime::now());
         assert!(backlog < Duration::from_secs(12), "{backlog:?}");
     });
 }

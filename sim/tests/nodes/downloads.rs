@@ -8,7 +8,7 @@ use zipnet_facts::variable as var;
 use zipnet_link::connection::download::{Chunk, Range};
 use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::transport::Channel;
-use zipnet_sim::world::util::identity_of;
+use zipnet_sim_world::util::identity_of;
 
 use crate::take;
 use crate::testbed::{INSTANCE, Node, Peer, Session, Testbed, locators, settle, simulate, sleep_s};

@@ -17,7 +17,7 @@ use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::{Archive, FillPlan, SweepReport, WantedFile};
 use zipnet_link::event::Event;
 use zipnet_link::status::RoundRange;
-use zipnet_sim::world::util::{identity_of, lock};
+use zipnet_sim_world::util::{identity_of, lock};
 
 use crate::downloads::{content, range, take_requests};
 use crate::statements::{descriptor, statement};

@@ -10,7 +10,7 @@ use zipnet_core::wire::{self, abridged};
 use zipnet_facts::variable as var;
 use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::Consumer;
-use zipnet_sim::world::util::lock;
+use zipnet_sim_world::util::lock;
 
 use crate::statements::{descriptor, statement};
 use crate::testbed::{Deployment, Loss, Node, Testbed, simulate, sleep_s};

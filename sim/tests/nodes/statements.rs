@@ -11,8 +11,8 @@ use zipnet_facts::{ExitCode, variable as var};
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor, STATEMENTS_FILE};
 use zipnet_link::connection::frame::{Frame, Refusal};
 use zipnet_link::event::Event;
-use zipnet_sim::disk::Trouble;
-use zipnet_sim::world::util::identity_of;
+use zipnet_sim_world::disk::Trouble;
+use zipnet_sim_world::util::identity_of;
 
 use crate::take;
 use crate::testbed::{INSTANCE, Machine, Node, Session, Testbed, simulate, sleep_s};

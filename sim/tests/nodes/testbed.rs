@@ -17,12 +17,12 @@ use openraft_rt::AsyncRuntime as _;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable as var;
 use zipnet_link::event::Event;
-use zipnet_sim::chain::{Log, NodeIndex, Recorder};
-use zipnet_sim::network::{Model, Network, NetworkConfig, Ways};
-use zipnet_sim::random::Quantiles;
-use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::util::lock;
-use zipnet_sim::world::{Simulation, Sink};
+use zipnet_sim_world::chain::{Log, NodeIndex, Recorder};
+use zipnet_sim_world::network::{Model, Network, NetworkConfig, Ways};
+use zipnet_sim_world::random::Quantiles;
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::util::lock;
+use zipnet_sim_world::{Simulation, Sink};
 
 pub(crate) use self::deployment::Deployment;
 pub(crate) use self::loss::Loss;
@@ -54,7 +54,7 @@ fn run(test: Box<dyn FnOnce(Testbed) -> LocalBoxFuture<'static, ()>>) {
     let sink: Sink = Arc::new(move |node, _, event| lock(&kept).push((node, event.clone())));
     let network = NetworkConfig { compact_records: true, ..NetworkConfig::default() };
 
-    zipnet_sim::world::simulate(0, network, Recorder::new(Log::Off), sink, |simulation| {
+    zipnet_sim_world::simulate(0, network, Recorder::new(Log::Off), sink, |simulation| {
         test(Testbed { simulation, events })
     });
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use zipnet_sim::random::Random;
+use zipnet_sim_world::random::Random;
 
 use super::parallel::in_parallel;
 use crate::support::{Said, is_full_search, scratch, simulator};

@@ -75,7 +75,7 @@ fn the_models_object_to_a_broken_rule() {
     ] {
         let mut scenario = read_scenario(&shipped(&format!("{file}.toml")));
         (scenario.canary, scenario.expects) = (None, Vec::new());
-        scenario.judged_by = Some([zipnet_scenarios::words::Property::Model].into());
+        scenario.judged_by = Some([zipnet_scenarios_format::words::Property::Model].into());
         let path = scratch("model").join("judged.toml");
         std::fs::write(&path, scenario.to_toml()).unwrap();
         let (_, text) = said(&["run", path.to_str().unwrap(), "--seeds", "2", "--defect", defect]);

@@ -10,9 +10,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zipnet_scenarios::verbs::Check;
-use zipnet_scenarios::words::DiskFate;
-use zipnet_sim::strike::{self, Case, Trouble};
+use zipnet_scenarios_format::verbs::Check;
+use zipnet_scenarios_format::words::DiskFate;
+use zipnet_sim_engine::strike::{self, Case, Trouble};
 
 use super::parallel::in_parallel;
 use crate::folder::Folder;

@@ -11,9 +11,9 @@ use flate2::Compression;
 use flate2::write::ZlibEncoder;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use zipnet_reports::RunResult;
-use zipnet_reports::trace::{Header, Trace, Writer};
-use zipnet_sim::random::Random;
+use zipnet_reports_format::RunResult;
+use zipnet_reports_format::trace::{Header, Trace, Writer};
+use zipnet_sim_world::random::Random;
 
 use crate::folder::{Folder, HEALTHY};
 use crate::support::json_lines;

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::time::Time;
 use zipnet_node::world::{Channel, Connection, Disk, Link, World};
-use zipnet_sim::chain::{BLOCK, Kind, Log, NodeIndex, Recorder, Tamper, first_difference};
-use zipnet_sim::disk::Crash;
-use zipnet_sim::network::{Model, NetworkConfig, Ways};
-use zipnet_sim::random::Quantiles;
-use zipnet_sim::runtime::SimRuntime;
-use zipnet_sim::world::{SimWorld, simulate};
+use zipnet_sim_world::chain::{BLOCK, Kind, Log, NodeIndex, Recorder, Tamper, first_difference};
+use zipnet_sim_world::disk::Crash;
+use zipnet_sim_world::network::{Model, NetworkConfig, Ways};
+use zipnet_sim_world::random::Quantiles;
+use zipnet_sim_world::runtime::SimRuntime;
+use zipnet_sim_world::{SimWorld, simulate};
 
 use super::{address, host, sleep};
 use crate::support::Said;

@@ -4,9 +4,9 @@ use std::io::ErrorKind;
 
 use redb::{Database, ReadableDatabase, ReadableTable, StorageBackend, TableDefinition};
 use zipnet_node::world::Disk;
-use zipnet_sim::chain::{Log, NodeIndex, Recorder};
-use zipnet_sim::disk::{Crash, DiskImage, SimBackend, Trouble};
-use zipnet_sim::random::Random;
+use zipnet_sim_world::chain::{Log, NodeIndex, Recorder};
+use zipnet_sim_world::disk::{Crash, DiskImage, SimBackend, Trouble};
+use zipnet_sim_world::random::Random;
 
 use super::{host, run, sleep};
 

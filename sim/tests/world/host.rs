@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::time::Time;
 use zipnet_node::world::World;
-use zipnet_sim::disk::Crash;
-use zipnet_sim::world::{Skew, WALL_CLOCK_START, WallClock};
+use zipnet_sim_world::disk::Crash;
+use zipnet_sim_world::{Skew, WALL_CLOCK_START, WallClock};
 
 use super::{host, run, sleep};
 
@@ -37,7 +37,7 @@ fn a_killed_process_does_nothing_more_and_its_tasks_are_dropped() {
         let dropped = std::sync::Arc::default();
         let last = Last(std::sync::Arc::clone(&dropped));
         let _process = host.start(move |_| async move {
-            drop(<zipnet_sim::runtime::SimRuntime as openraft_rt::AsyncRuntime>::spawn(async move {
+            drop(<zipnet_sim_world::runtime::SimRuntime as openraft_rt::AsyncRuntime>::spawn(async move {
                 let _last = last;
                 sleep(10_000).await;
                 panic!("the process lives");

@@ -8,12 +8,12 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, World};
-use zipnet_sim::chain::{Kind, NodeIndex};
-use zipnet_sim::disk::Crash;
-use zipnet_sim::network::{Bottleneck, Model, SimConnection, Ways};
-use zipnet_sim::random::Quantiles;
-use zipnet_sim::runtime::{SimRuntime, now};
-use zipnet_sim::world::{Host, Simulation};
+use zipnet_sim_world::chain::{Kind, NodeIndex};
+use zipnet_sim_world::disk::Crash;
+use zipnet_sim_world::network::{Bottleneck, Model, SimConnection, Ways};
+use zipnet_sim_world::random::Quantiles;
+use zipnet_sim_world::runtime::{SimRuntime, now};
+use zipnet_sim_world::{Host, Simulation};
 
 use super::{address, host, run, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zipnet_sim::random::{Quantiles, Random};
+use zipnet_sim_world::random::{Quantiles, Random};
 
 /// A changed number here gives every seed that was ever reported another meaning.
 #[test]

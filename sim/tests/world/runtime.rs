@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use openraft_rt::watch::{Watch, WatchReceiver, WatchSender};
 use openraft_rt::{AsyncRuntime, Instant};
-use zipnet_sim::processor::RIGHT;
-use zipnet_sim::runtime::{SimInstant, SimRuntime, now};
-use zipnet_sim::watch::SimWatch;
+use zipnet_sim_world::processor::RIGHT;
+use zipnet_sim_world::runtime::{SimInstant, SimRuntime, now};
+use zipnet_sim_world::watch::SimWatch;
 
 use super::{host, run, sleep};
 
@@ -66,7 +66,7 @@ fn blocking_work_on_a_frozen_disk_never_answers() {
         });
         sleep(1_000).await;
         assert!(process.take().is_none() && host.is_running() && host.is_frozen());
-        host.kill(zipnet_sim::disk::Crash::LoseAll);
+        host.kill(zipnet_sim_world::disk::Crash::LoseAll);
         let process = host.start(|_| SimRuntime::spawn_blocking(|| 7));
         assert_eq!(process.await.unwrap(), 7);
         assert!(!host.is_running());

@@ -22,8 +22,6 @@ use crate::util::lock;
 mod file;
 mod pages;
 
-#[doc(hidden)]
-pub use self::DiskImage as Platter;
 use file::File;
 
 /// The maximum duration of an operation on a healthy disk.

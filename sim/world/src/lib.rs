@@ -15,7 +15,8 @@ use zipnet_core::step::Step;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
-use zipnet_node::event::{Event, Observer};
+use zipnet_link::event::Event;
+use zipnet_node::event::Observer;
 use zipnet_node::world::{Address, World};
 
 use self::chain::{Kind, NodeIndex, Recorder, View};

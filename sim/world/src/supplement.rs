@@ -5,8 +5,8 @@ use zipnet_core::machine::{Report, RequestId};
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire::message::{Header, Record};
 use zipnet_facts::ExitCode;
+use zipnet_link::event::Event;
 use zipnet_node::consensus;
-use zipnet_node::event::Event;
 
 /// The part of an event that no log line has. A node of another release supplies it in place of an [`Event`].
 #[derive(Clone, Copy, Debug)]

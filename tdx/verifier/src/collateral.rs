@@ -14,8 +14,6 @@ use crate::refused::{Reason, Refused};
 mod selection;
 mod verified;
 
-#[doc(hidden)]
-pub use self::Validity as Standing;
 pub use selection::Selection;
 pub use verified::Verified;
 

@@ -13,8 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 
-#[doc(hidden)]
-pub use self::ConnectionClass as Standing;
 pub use self::pending::{PATIENCE, PendingHandshakes, Progress, TurnedAway};
 use crate::connection::transport::ConnectionId;
 pub use crate::connection::transport::Origin;
@@ -178,7 +176,7 @@ impl ConnectionLimits {
 
     /// Reclassifies peers that have become members or registered clients, which frees their previous capacity.
     /// Returns their connections.
-    pub(crate) fn promote_all(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) -> Vec<ConnectionId> {
+    pub(crate) fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) -> Vec<ConnectionId> {
         let mut promoted = Vec::new();
         let waiting: Vec<_> = self.strangers.iter().chain(&self.newcomers).copied().collect();
         for id in waiting {
@@ -193,12 +191,6 @@ impl ConnectionLimits {
         }
         self.check();
         promoted
-    }
-
-    /// Moves the connections of peers that have become registered out of the places for unregistered ones.
-    #[deprecated = "a node does this by itself"]
-    pub fn promote(&mut self, standing: impl Fn(&PeerId) -> ConnectionClass) {
-        self.promote_all(standing);
     }
 
     /// Removes a closed connection.
@@ -505,10 +497,10 @@ mod tests {
         let mut inbound = Inbound::new(4);
         let first = inbound.open(ConnectionClass::Stranger).unwrap();
         assert_eq!(inbound.fill(ConnectionClass::Stranger), (3, Full::Strangers));
-        inbound.limits.promote_all(|_| ConnectionClass::Stranger);
+        inbound.limits.promote(|_| ConnectionClass::Stranger);
         assert_eq!(inbound.open(ConnectionClass::Stranger), Err(Full::Strangers));
         let registered = inbound.limits.held[&first].peer;
-        inbound.limits.promote_all(|peer| {
+        inbound.limits.promote(|peer| {
             if *peer == registered { ConnectionClass::Client } else { ConnectionClass::Stranger }
         });
         inbound.open(ConnectionClass::Stranger).unwrap();

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{Effect, Input};
-use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::{PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
 
@@ -66,10 +66,6 @@ pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H>
     /// Receives the operator statements that are stored and in force. Called at the start and at each change, if there
     /// is a descriptor.
     fn statements_changed(&mut self, _: &H, _: &Operators) {}
-
-    /// Called after [`Self::statements_changed`]. The list is empty, because no node keeps superseded statements.
-    #[deprecated(note = "use `statements_changed`")]
-    fn statements_replaced(&mut self, _: &Operators, _: &[Statement]) {}
 
     /// Handles one event of the driver's [`Mailbox`](crate::endpoint::Mailbox).
     fn mail(&mut self, _: &mut Endpoint<H>) {}

@@ -71,7 +71,7 @@ impl<H: Host> Endpoint<H> {
 
     /// Moves peers that have become members or clients out of the quota and the limits for unregistered peers.
     pub(super) fn promote_connections(&mut self, driver: &dyn Driver<H>) {
-        let promoted = self.links.limits.promote_all(|peer| standing(driver, &self.members, peer));
+        let promoted = self.links.limits.promote(|peer| standing(driver, &self.members, peer));
         promoted.into_iter().filter_map(|id| self.links.get(id)).for_each(|entry| entry.connection.reserve());
         self.lift_limits(driver);
     }

@@ -175,8 +175,6 @@ impl<H: Host> Endpoint<H> {
 
     fn use_statements(&mut self, driver: &mut dyn Driver<H>, now: &Operators) {
         driver.statements_changed(&self.host, now);
-        #[expect(deprecated, reason = "a driver outside this workspace may implement it")]
-        driver.statements_replaced(now, &[]);
         // A server's bootstrap peers decide which log it joins, so only clients and readers take addresses from
         // statements.
         if self.own.role == Role::Client {

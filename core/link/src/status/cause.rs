@@ -236,12 +236,8 @@ pub enum Cause {
 }
 
 impl Cause {
-    /// The first 52 of [`Self::ALL_NAMES`].
-    #[deprecated = "use `ALL_NAMES`, whose type does not depend on their number"]
-    pub const NAMES: [&'static str; 52] = *Self::ALL_NAMES.first_chunk().expect("no name is removed");
-
     /// All names, in the order of the variants.
-    pub const ALL_NAMES: &'static [&'static str] = &[
+    pub const NAMES: &'static [&'static str] = &[
         "not-in-committee",
         "no-quorum",
         "election",
@@ -525,7 +521,7 @@ mod tests {
     fn each_cause_has_one_name_one_sentence_and_a_row_on_the_page() {
         let (names, sentences): (Vec<_>, Vec<_>) =
             every().iter().map(|cause| (cause.name(), cause.to_string())).unzip();
-        assert_eq!(names, Cause::ALL_NAMES);
+        assert_eq!(names, Cause::NAMES);
         let page = include_str!("../../../../docs/reference/stall-causes.md");
         for (name, sentence) in names.iter().zip(&sentences) {
             assert!(page.contains(&format!("`{name}`")), "{name} is not documented");

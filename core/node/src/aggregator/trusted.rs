@@ -8,9 +8,10 @@ use std::io;
 use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 use zipnet_core::aggregator::TrustedServers;
 use zipnet_core::types::id::{PeerId, UniqueId};
+use zipnet_link::event::Event;
 
 use crate::consensus::Fault;
-use crate::event::{Event, Observer};
+use crate::event::Observer;
 use crate::integrity::{self, existing_table};
 use crate::world::{Disk, World, on_disk};
 

@@ -5,11 +5,11 @@
 //! disabled, and the leader here waits for followers that lag only slightly.
 
 use openraft_rt::{Instant, WatchReceiver};
+use zipnet_link::config::tuning::Tuning;
 
 use super::Follower;
 use super::machine::Machine;
 use super::network::Raft;
-use crate::tuning::Tuning;
 use crate::world::World;
 
 /// A snapshot up to this size costs no more than the log writes of one round.

@@ -20,6 +20,7 @@ use futures_channel::oneshot;
 use futures_util::lock::Mutex as AsyncMutex;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::types::id::RaftId;
+use zipnet_link::config::tuning::{Tuning, count};
 use zipnet_link::host::lock;
 
 pub(super) use self::adapter::Network;
@@ -28,7 +29,6 @@ use super::codec::{Reply, Request};
 use super::machine::MachineStore;
 use super::types::{LogId, Types, Vote, term};
 use super::validation::AcceptedSenders;
-use crate::tuning::{Tuning, count};
 use crate::world::{Channel, LinkError, World};
 
 /// openraft abandons a heartbeat request after this many heartbeat intervals.

@@ -20,12 +20,12 @@ use zipnet_core::types::id::RaftId;
 
 #[cfg(test)]
 use self::interleavings::lock;
-use super::codec;
+use zipnet_link::config::tuning::{Tuning, count};
+
 use super::database::{Database, META, meta, stored_entry};
 use super::types::{Entry, LogId, Payload, Types, Vote, command_len, term};
-use super::{Event, OnEvent, OpenError};
+use super::{Event, OnEvent, OpenError, codec};
 use crate::integrity::existing_table;
-use crate::tuning::{Tuning, count};
 use crate::world::World;
 #[cfg(not(test))]
 use zipnet_link::host::lock;

@@ -52,8 +52,6 @@ use std::collections::BTreeSet;
 use zipnet_core::types::id::{PeerId, RaftId};
 pub use zipnet_link::committee::consensus::Refusal;
 
-#[doc(hidden)]
-pub use self::{AcceptedSenders as Believed, SenderRole as Office};
 use super::codec::{Ballot, COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};
 

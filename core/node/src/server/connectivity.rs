@@ -6,15 +6,16 @@ use std::time::Duration;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
 use zipnet_link::connection::transport::IDLE_TIMEOUT;
 use zipnet_link::endpoint::BACKOFF_MAX;
+use zipnet_link::event::Event;
 use zipnet_link::host::Host;
 
 use super::ServerDriver;
 use super::links::LinkedServer;
 use crate::consensus;
-use crate::event::{Event, Observer};
-use crate::frame::{FRAME_BYTES_MAX, Frame, VOTERS_LEN_MAX};
+use crate::event::Observer;
 use crate::host::Node;
 use crate::server::members::{CAUGHT_UP_LAG, cut_links, farther_reaching};
 

@@ -27,8 +27,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::types::id::{GroupId, PeerId, RaftId, StoreId};
 pub use zipnet_link::committee::founding::{MAJORITY_LOST, Step, explain, is_majority_lost};
+use zipnet_link::config::parse_peer;
 
-use crate::config::parse_peer;
 use crate::server::members::majority;
 
 /// The file in the state folder that lists the former voters.

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::Checks;
 use zipnet_core::server::Input;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::admit::ConnectionId;
+use zipnet_link::connection::frame::Frame;
 use zipnet_link::host::lock;
 
 use super::ServerDriver;
-use crate::admit::ConnectionId;
 use crate::event::Observer;
-use crate::frame::Frame;
 use crate::host::Node;
 
 /// The nonce of these pings.

@@ -15,8 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use zipnet_core::types::id::{GroupId, StoreId};
+use zipnet_link::config::parse_peer;
 
-use crate::config::parse_peer;
 use crate::consensus::{LOG_FILE, MACHINE_FILE};
 use crate::server::identity;
 use crate::world::Disk;

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::status::View;
 
 use crate::server::members::{ServerState, majority, may_retire};
-use crate::status::View;
 
 /// An operation that the operator is considering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

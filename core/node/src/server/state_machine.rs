@@ -19,12 +19,12 @@ use zipnet_core::wire::broadcast::Damage;
 use zipnet_core::wire::message::Header;
 use zipnet_link::drivers::machine::Machine as _;
 use zipnet_link::endpoint::Mailbox;
+use zipnet_link::event::{Decoding, Event, Holds};
 use zipnet_link::host::Host;
+use zipnet_link::status::RecentDamage;
 
 use super::ServerEvent;
 use crate::consensus::{CorruptSnapshot, Machine, Members, Source};
-use crate::event::{Decoding, Event, Holds};
-use crate::status::RecentDamage;
 
 /// A server's state machine and its queued effects.
 pub(super) struct Member<H: Host> {

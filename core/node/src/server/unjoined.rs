@@ -6,15 +6,16 @@ use std::collections::BTreeSet;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{LogId, PeerId, RaftId};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::admit::YIELDS_MAX;
 use zipnet_link::endpoint::BACKOFF_MAX;
+use zipnet_link::event::Event;
 use zipnet_link::host::Host;
 
 use super::{Restart, ServerDriver, ServerEvent};
-use crate::admit::YIELDS_MAX;
 use crate::consensus::State;
 use crate::consensus::codec::{Frame, decode_frame};
 use crate::consensus::validation::SenderRole;
-use crate::event::{Event, Observer};
+use crate::event::Observer;
 use crate::host::Node;
 use crate::server::founding::{PATIENCE, Sight, Step, explain, step};
 

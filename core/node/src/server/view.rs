@@ -14,16 +14,16 @@ use zipnet_core::wire::message::{AnnouncedState, Turnout};
 use zipnet_link::endpoint::driver::Status;
 use zipnet_link::host::lock;
 use zipnet_link::status::own_rounds::series_status;
+use zipnet_link::status::{
+    Admission, AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
+    RecordView, RoundView, ServerView, announced_repeat,
+};
 
 use super::ServerDriver;
 use super::leader_contact::SILENCE;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::server::members::ServerState;
-use crate::status::{
-    Admission, AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
-    RecordView, RoundView, ServerView, announced_repeat,
-};
 
 /// Healthy nodes may miss a round deadline that is shorter than this.
 const FAIR_DEADLINE: Duration = Duration::from_secs(1);

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::checks::Checks;
+use zipnet_link::connection::admit::ConnectionId;
 use zipnet_link::connection::download::{Chunk, Range};
 use zipnet_link::endpoint::Mailbox;
 
-use crate::admit::ConnectionId;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 

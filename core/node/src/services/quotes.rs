@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use zipnet_core::signatures::attestation::Evidence;
 use zipnet_core::types::id::{PeerId, Role};
+use zipnet_link::connection::admit::ConnectionId;
+use zipnet_link::connection::admit::evidence::Question;
+use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::rate_limit::{Rate, RequestKind};
 use zipnet_link::endpoint::{Endpoint, Entry};
 use zipnet_link::host::Host;
 
 pub(crate) use self::forwarding::Forwarding;
-use crate::admit::ConnectionId;
-use crate::admit::evidence::Question;
-use crate::frame::Frame;
 
 /// The limit for a server's requests. After a restart, a server asks for the quotes of all clients.
 const SERVERS_ASK: Rate = Rate { most: 4_096, every: Duration::from_millis(50) };

@@ -2,10 +2,9 @@
 
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, Role};
-use zipnet_link::connection::frame::Shortage;
+use zipnet_link::connection::frame::{Frame, Shortage};
 
 use crate::event::Observer;
-use crate::frame::Frame;
 use crate::host::Node;
 
 /// What a node has last told its peers.

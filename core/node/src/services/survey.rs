@@ -10,14 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::admit::ConnectionId;
+use zipnet_link::connection::frame::{Frame, Stage, VITALS_WANTED, Vitals};
 use zipnet_link::endpoint::driver::Peers;
 use zipnet_link::host::Host;
+use zipnet_link::status::{NodeStatus, Nodes, View};
 
-use crate::admit::ConnectionId;
 use crate::event::Observer;
-use crate::frame::{Frame, Stage, VITALS_WANTED, Vitals};
 use crate::host::{Node, NodeHost};
-use crate::status::{NodeStatus, Nodes, View};
 
 /// Answers are cached for this long, so that a busy status page does not exceed the rate limit for pings.
 const CACHED_FOR: Duration = Duration::from_secs(1);

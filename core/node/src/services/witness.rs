@@ -7,12 +7,11 @@ use std::time::Duration;
 use zipnet_core::crypto::key::Signature;
 use zipnet_core::signatures::checkpoint::{Checkpoint, Note, Origin};
 use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::rate_limit::{Rate, RequestKind};
 use zipnet_link::endpoint::Endpoint;
+use zipnet_link::event::Event;
 use zipnet_link::host::Host;
-
-use crate::event::Event;
-use crate::frame::Frame;
 
 /// The limit for a peer's checkpoints, so that it cannot fill this node's log. One comes every five seconds.
 const CHECKPOINTS: Rate = Rate { most: 16, every: Duration::from_secs(2) };

@@ -10,12 +10,12 @@ use openraft::entry::RaftEntry;
 use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt, RaftStateMachine};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::RaftId;
+use zipnet_link::config::tuning::Tuning;
 use zipnet_link::host::lock;
 use zipnet_node::consensus::types::{Entry, LogId, Payload, Vote};
 use zipnet_node::consensus::{
     Command, Consensus, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, Source, Transport,
 };
-use zipnet_node::tuning::Tuning;
 use zipnet_node::world::{Channel, LinkError};
 
 use super::hostile::Random;

@@ -10,8 +10,6 @@ use zeroize::{Zeroize, Zeroizing, zeroize_stack};
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use self::PadParty as End;
 use crate::crypto::digest::{Context, Fields};
 use crate::crypto::key::{PublicKey, secret};
 use crate::types::id::{Digest, GroupId, PeerId, Role};

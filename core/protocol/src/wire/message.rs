@@ -13,8 +13,6 @@ use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-#[doc(hidden)]
-pub use self::AnnouncedState as Standing;
 use crate::crypto::key::{PublicKey, Signature};
 use crate::crypto::pad::PadParty;
 use crate::crypto::tree::Tree;

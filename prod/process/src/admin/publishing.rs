@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use zipnet_core::client::PublishError;
 use zipnet_core::machine::{Outcome, RequestId};
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
 use zipnet_transport::clock;
 
 use super::wrong;

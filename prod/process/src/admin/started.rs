@@ -7,7 +7,7 @@ use axum::routing::get;
 use serde::{Deserialize, Serialize};
 use zipnet_facts::VARIABLES;
 use zipnet_facts::variable::{ADVERTISE, Origin, Reload};
-use zipnet_node::config::Config;
+use zipnet_link::config::Config;
 
 use crate::observation::json;
 

@@ -8,8 +8,8 @@ use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::routing::get;
 use zipnet_core::types::id::Round;
-use zipnet_node::node::Handle;
-use zipnet_node::status::{Cause, Diagnostic, Status};
+use zipnet_link::control::Handle;
+use zipnet_link::status::{Cause, Diagnostic, Status};
 
 use super::{gone, readiness_of, status_of, with_usage};
 use crate::usage;

@@ -2,7 +2,7 @@
 
 use maud::{DOCTYPE, Html, html};
 use zipnet_core::types::id::Role;
-use zipnet_node::status::{Diagnostic, NodeStatus, Nodes, Status, View};
+use zipnet_link::status::{Diagnostic, NodeStatus, Nodes, Status, View};
 
 /// The content security policy. The page loads nothing, even if a peer managed to inject markup.
 pub(super) const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";

@@ -1,10 +1,10 @@
 //! A node's TCP ports: that of clients without UDP, and that of its metrics.
 
 use zipnet_core::types::id::Role;
-use zipnet_node::config::Config;
+use zipnet_link::config::Config;
 use zipnet_node::world::Address;
-use zipnet_world::addresses;
-use zipnet_world::network::QuicLink;
+use zipnet_transport::addresses;
+use zipnet_transport::network::QuicLink;
 
 use super::NoStart;
 use crate::admin::Listening;

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_facts::Fact;
-use zipnet_node::node::{Fate, Handle, Receipt};
+use zipnet_link::control::{Fate, Handle, Receipt};
 use zipnet_transport::presence::linger;
 
 use crate::journal::Journal;

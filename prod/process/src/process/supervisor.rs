@@ -5,8 +5,8 @@ use std::sync::{Arc, OnceLock};
 use sd_notify::NotifyState;
 use tokio::signal::unix::{SignalKind, signal};
 use zipnet_facts::ExitCode;
-use zipnet_node::event::Event;
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
+use zipnet_link::event::Event;
 
 /// SIGTERM and SIGINT. The first process of a container loses a signal that has no handler, so they are caught before
 /// anything is read.

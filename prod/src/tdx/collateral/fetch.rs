@@ -8,17 +8,18 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgGroup, ArgMatches, Command};
 use zipnet_input::Replacement;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
 use zipnet_tdx::measurement::Fmspc;
 use zipnet_tdx::verifier::{Verifier, platform_of};
-use zipnet_world::attestation::is_early;
+use zipnet_transport::attestation::is_early;
 
 use self::http::Client;
 use self::pcs::{Request, Service};
+use crate::digits;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::arguments::{at_argument, file_argument, path, time};
 use crate::tdx::input::{read_collateral, read_quote};
-use crate::{digits, flags, terminal};
 
 mod http;
 mod pcs;

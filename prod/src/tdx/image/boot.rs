@@ -12,6 +12,7 @@ use tokio::process::{Child, Command as Process};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zipnet_channel::host::Guest;
 use zipnet_facts::ExitCode;
+use zipnet_process::{flags, terminal};
 use zipnet_transport::platform::service::Service;
 use zipnet_world::disk::Folder;
 
@@ -20,7 +21,6 @@ use self::qemu::{QEMU, Wiring};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::arguments::{file_argument, path};
 use crate::tdx::quote_service;
-use crate::{flags, terminal};
 
 mod host_folder;
 mod legacy;

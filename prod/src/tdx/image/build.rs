@@ -7,17 +7,18 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use serde_json::json;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::STATE_DIR;
+use zipnet_process::terminal;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 use zipnet_tdx::manifest::Release;
 use zipnet_tdx::uki::{Registers, UKI_BYTES_MAX};
-use zipnet_world::attestation::now;
+use zipnet_transport::attestation::now;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tdx::arguments::{file_argument, path};
 use crate::tdx::input::read;
 use crate::tdx::text::line;
-use crate::{files, terminal};
 
 /// The build script, in a source checkout.
 const RECIPE: &str = "tdx/image/build";

@@ -3,14 +3,14 @@
 use std::path::PathBuf;
 
 use clap::{ArgMatches, Command};
+use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseKey;
-use zipnet_world::attestation;
+use zipnet_transport::attestation;
 
 use super::{manifest_argument, standing};
 use crate::error::Outcome;
 use crate::tdx::arguments::{at_argument, file_argument, key_argument, path, time};
 use crate::tdx::input::read_manifest;
-use crate::terminal;
 
 pub(super) fn command() -> Command {
     Command::new("check")

@@ -1,11 +1,12 @@
 //! `zipnet-tdx manifest key`: creates a release key.
 
 use clap::{ArgMatches, Command};
+use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
 use crate::error::{Context as _, Outcome};
+use crate::files;
 use crate::tdx::arguments::{file_argument, path};
-use crate::{files, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("key")

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgAction, ArgMatches, Command};
 use serde::de::DeserializeOwned;
 use zipnet_facts::pasted;
+use zipnet_process::{flags, terminal};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::firmware::Order;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, Manifest, Release, SignedManifest};
@@ -15,9 +16,9 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::uki::Registers;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tdx::arguments::{at_argument, file_argument, time};
 use crate::tdx::input::{MALFORMED_QUOTE, read, read_manifest, read_quote};
-use crate::{files, flags, terminal};
 
 /// Labels and their MR_TD values.
 type Labelled = Vec<(String, Measurement)>;

@@ -2,13 +2,13 @@
 
 use clap::{ArgMatches, Command};
 use serde_json::json;
+use zipnet_process::{flags, terminal};
 
 use super::{manifest_argument, standing};
 use crate::error::Outcome;
 use crate::tdx::arguments::{at_argument, path, time};
 use crate::tdx::input::read_manifest;
 use crate::tdx::text::line;
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("show")

@@ -2,14 +2,14 @@
 
 use clap::{ArgMatches, Command};
 use zipnet_core::crypto::key::NodeSecret;
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
+use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
 use super::manifest_argument;
 use crate::error::{Context as _, Outcome};
 use crate::tdx::arguments::{file_argument, path};
 use crate::tdx::input::{read_manifest, read_text};
-use crate::terminal;
 
 pub(super) fn command() -> Command {
     Command::new("sign").about("Sign a manifest and print it").arg(manifest_argument()).arg(

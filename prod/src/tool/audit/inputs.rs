@@ -6,9 +6,9 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use zipnet_reports::audit::Input;
-use zipnet_reports::audit_log::SUFFIX;
-use zipnet_reports::input::MIB;
-use zipnet_reports::words::printable;
+use zipnet_reports_format::audit_log::SUFFIX;
+use zipnet_reports_format::input::MIB;
+use zipnet_reports_format::words::printable;
 
 /// The most that is read from a pipe, whose content is held in memory. A node rotates its file at 8 MiB.
 const PIPED_BYTES_MAX: u64 = 64 * MIB;

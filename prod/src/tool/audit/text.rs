@@ -2,11 +2,10 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use zipnet_reports::Exit;
+use zipnet_process::journal::LATEST;
 use zipnet_reports::audit::{Audit, Check, Judgement, Node, need_simulation};
-use zipnet_reports::words::{counted, printable};
-
-use crate::journal::LATEST;
+use zipnet_reports_format::Exit;
+use zipnet_reports_format::words::{counted, printable};
 
 /// The last line says what was covered.
 pub(super) fn of(audit: &Audit, skipped: &[String]) -> String {

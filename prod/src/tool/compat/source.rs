@@ -7,8 +7,8 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use tokio::process::Command;
+use zipnet_process::about::About;
 
-use crate::about::About;
 use crate::error::{CliError, Context as _};
 use crate::files;
 

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgMatches, Command};
-use zipnet_node::config::{is_harmless, parse_peer_address};
+use zipnet_link::config::{is_harmless, parse_peer_address};
+use zipnet_process::terminal;
 
+use crate::digits;
 use crate::error::{Context as _, Outcome};
 use crate::tool::node::arguments::with_node;
 use crate::tool::node::{self, order};
-use crate::{digits, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(Command::new("approve").about(

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::Value;
+use zipnet_process::{flags, terminal};
 
 use super::retire::{STEP_MINUTES, announce, force, wait_until_announced};
 use super::stop::exited;
@@ -13,7 +14,6 @@ use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::arguments::{endpoint, with_node};
 use crate::tool::node::status::{field, until};
 use crate::tool::node::{self, Target, page};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(

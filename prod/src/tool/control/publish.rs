@@ -12,14 +12,14 @@ use tokio::sync::mpsc;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
-use zipnet_node::status::Status;
+use zipnet_link::status::Status;
+use zipnet_process::admin::{PENDING, Published};
+use zipnet_process::{core_dumps, flags, lines, terminal};
 use zipnet_transport::presence::just_joined;
 
-use crate::admin::{PENDING, Published};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order_with, page};
-use crate::{core_dumps, flags, lines, terminal};
 
 /// How many lines are handed over before the outcome of the first. The client's queue has room for more.
 const LINES_AHEAD_MAX: usize = 500;

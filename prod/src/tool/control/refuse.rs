@@ -7,12 +7,13 @@ use std::path::Path;
 use clap::{Arg, ArgMatches, Command};
 use serde::Deserialize;
 use serde_json::Value;
-use zipnet_node::status::Status;
+use zipnet_link::status::Status;
+use zipnet_process::{flags, terminal};
 
+use crate::digits;
 use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::with_format;
 use crate::tool::node::{self, order, page};
-use crate::{digits, flags, terminal};
 
 /// A server's `/refused` page.
 #[derive(Debug, Deserialize)]

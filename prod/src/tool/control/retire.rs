@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
-use zipnet_world::network::DEAD_AFTER;
+use zipnet_process::{flags, terminal};
+use zipnet_transport::network::DEAD_AFTER;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::node::arguments::{peer_argument, with_node};
 use crate::tool::node::status::{field, server, until};
 use crate::tool::node::{self, Target, order, page};
-use crate::{flags, terminal};
 
 /// The default timeout for each step of a retirement.
 pub(super) const STEP_MINUTES: u64 = 2;

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::{ArgMatches, Command};
+use zipnet_process::{admin, flags};
 use zipnet_world::disk::Folder;
 
 use crate::error::{CliError, Outcome};
 use crate::tool::node;
 use crate::tool::node::arguments::with_node;
-use crate::{admin, flags};
 
 /// As long as the systemd units wait for a stop.
 const STOP_PATIENCE: Duration = Duration::from_secs(15);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Command};
 use serde_json::Value;
+use zipnet_process::terminal;
 
 use crate::error::{Context as _, Outcome};
-use crate::terminal;
 use crate::tool::node::arguments::{peer_argument, with_node};
 use crate::tool::node::status::{server, until};
 use crate::tool::node::{self, Target, order, page};

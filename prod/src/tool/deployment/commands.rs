@@ -31,6 +31,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 
 use clap::{ArgMatches, Command};
+use zipnet_process::{flags, terminal};
 
 use self::arguments::root;
 use super::files::folder::{Deployment, MissingOffer};
@@ -41,14 +42,12 @@ use super::rules::plan::operators::turnover;
 use super::rules::plan::pauses::{Cause, pauses};
 use super::rules::plan::risk::{self, Consent, Refusal};
 use super::rules::plan::{Step, review};
-use super::rules::settings;
-use super::rules::traffic;
 use super::rules::words::fill;
+use super::rules::{settings, traffic};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::changes;
 use crate::tool::descriptor::show::announcement;
 use crate::tool::descriptor::verify::fingerprint_flag;
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     let changing = |command: Command| {

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::config::parameter_settings;
-use zipnet_node::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::parameter_settings;
+use zipnet_process::{flags, terminal};
 use zipnet_transport::http::redacted;
 
 use super::show;
 use crate::error::CliError;
-use crate::{flags, terminal};
 
 /// One difference between two descriptors.
 pub(in crate::tool) struct Change {

@@ -3,10 +3,10 @@
 use clap::{Arg, ArgMatches};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ROUND_PERIOD, Weakens};
-use zipnet_node::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_process::flags;
 
 use crate::error::{CliError, bail};
-use crate::flags;
 
 const SWITCH: &str = "client-settings";
 

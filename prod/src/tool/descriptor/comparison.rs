@@ -1,6 +1,6 @@
 //! What an operator or a member is shown before consenting to a new fingerprint.
 
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::changes::operators_only_in;
 use super::show::{parameter_rows, row};

@@ -11,14 +11,15 @@ use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
-use zipnet_node::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
+use zipnet_process::{flags, terminal};
 
 use super::adoption::adopt;
 use super::{Destination, Document, changes, client_settings, file_argument, file_option, read, show};
+use crate::digits;
 use crate::error::{CliError, Outcome};
 use crate::tool::deployment::lock_folder_of;
 use crate::tool::parameters;
-use crate::{digits, flags, terminal};
 
 /// The participant floor of a new descriptor.
 const FLOOR: u32 = 2;

@@ -11,6 +11,7 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_link::config::descriptor::{parse_history, parse_statement};
+use zipnet_process::{flags, terminal};
 use zipnet_reader::layout::parse_log;
 
 use self::draft::HistoryDraft;
@@ -18,7 +19,6 @@ use super::sign::{Key, last_statement_path, read_key};
 use super::{Document, file_option, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::records::reader::round;
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("history")

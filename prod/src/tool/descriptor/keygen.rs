@@ -5,11 +5,12 @@ use std::path::Path;
 
 use clap::{ArgMatches, Command};
 use zipnet_core::crypto::key::Identity;
+use zipnet_process::terminal;
 
 use super::{file_option, required_path};
 use crate::error::{CliError, Outcome};
+use crate::files;
 use crate::tool::secret::{fresh_secret, identity};
-use crate::{files, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("keygen")

@@ -17,11 +17,11 @@ use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, SECRET_FILE};
-use zipnet_link::config::ProxyChoice;
-use zipnet_node::config::{Build, Config, ConfigError, content_key};
-use zipnet_node::descriptor::{Descriptor, address_hints, parse_statement};
-use zipnet_node::event::Event;
-use zipnet_node::node::{Distribution, Handle};
+use zipnet_link::config::descriptor::{Descriptor, address_hints, parse_statement};
+use zipnet_link::config::{Build, Config, ConfigError, ProxyChoice, content_key};
+use zipnet_link::control::{Distribution, Handle};
+use zipnet_link::event::Event;
+use zipnet_process::{flags, terminal};
 use zipnet_transport::client::Embedded;
 use zipnet_transport::settings::read_named_files;
 
@@ -32,9 +32,9 @@ use super::adoption::{adopt, adopt_all};
 use super::sign::Key;
 use super::{changes, file_argument, file_option, read, required_path, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tool::deployment::lock_folder_of;
 use crate::tool::proxy;
-use crate::{files, flags, terminal};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.

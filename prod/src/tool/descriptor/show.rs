@@ -7,12 +7,13 @@ use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::PeerId;
-use zipnet_link::config::descriptor::{history_text, parse_history};
-use zipnet_node::descriptor::{ClientSettings, Descriptor, Unreadable, statement_text};
+use zipnet_link::config::descriptor::{
+    ClientSettings, Descriptor, Unreadable, history_text, parse_history, statement_text,
+};
+use zipnet_process::{flags, terminal};
 
 use super::{Document, file_argument, read, required_path};
 use crate::error::Outcome;
-use crate::{flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("show")

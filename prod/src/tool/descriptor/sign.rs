@@ -12,15 +12,16 @@ use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
-use zipnet_node::config::PeerAddress;
-use zipnet_node::descriptor::{Descriptor, parse_statement, statement_text};
+use zipnet_link::config::PeerAddress;
+use zipnet_link::config::descriptor::{Descriptor, parse_statement, statement_text};
+use zipnet_process::{flags, terminal};
 
 use super::adoption::adopt;
 use super::changes::{accept, force_flag, statement_risks};
 use super::{Destination, Document, file_option, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tool::secret::identity;
-use crate::{files, flags, terminal};
 
 pub(super) fn command() -> Command {
     Command::new("sign")

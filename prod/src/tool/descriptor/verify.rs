@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Digest;
 use zipnet_facts::{ExitCode, pasted};
-use zipnet_node::config::parse_peer;
-use zipnet_node::descriptor::{Descriptor, parse_statement};
+use zipnet_link::config::descriptor::{Descriptor, parse_statement};
+use zipnet_link::config::parse_peer;
+use zipnet_process::{flags, terminal};
 
 use super::adoption::adopt;
 use super::show::{announcement, unusable};
 use super::{file_argument, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::rules::words::mismatch_advice;
-use crate::{flags, terminal};
 
 const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for\n\
                                   its fingerprint, over another channel, and pass that with --fingerprint.\n\

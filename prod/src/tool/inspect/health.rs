@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use clap::{ArgAction, ArgMatches, Command};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use zipnet_process::{flags, terminal};
 
 use crate::error::Outcome;
 use crate::tool::node::arguments::{endpoint_argument, with_format};
 use crate::tool::node::status::{causes, is_ready};
 use crate::tool::node::{self, Target};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     with_format(

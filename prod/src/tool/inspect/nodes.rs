@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgMatches, Command};
-use zipnet_node::status::Nodes;
+use zipnet_link::status::Nodes;
 
 use super::watch;
 use crate::error::{CliError, Outcome, bail};

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use clap::{Arg, ArgMatches, Command};
+use zipnet_process::{admin, terminal};
 
 use crate::error::Outcome;
 use crate::tool::node;
 use crate::tool::node::arguments::with_node;
 use crate::tool::records::reader;
-use crate::{admin, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
+use zipnet_process::{flags, terminal};
 
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::node;
 use crate::tool::node::arguments::{peer_argument, with_endpoint};
 use crate::tool::node::status::{members_of, server};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     with_endpoint(Command::new("plan").about(

@@ -6,10 +6,10 @@ use std::fmt::Write as _;
 use clap::{ArgMatches, Command};
 use serde::Deserialize;
 use serde_json::Value;
+use zipnet_process::flags;
 
 use super::watch;
 use crate::error::{CliError, Outcome};
-use crate::flags;
 use crate::tool::node::arguments::with_watch;
 use crate::tool::node::{self, Target};
 

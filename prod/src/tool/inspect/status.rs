@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgMatches, Command};
+use zipnet_process::terminal;
 
 use super::watch;
 use crate::error::{CliError, Outcome};
-use crate::terminal;
 use crate::tool::node::Target;
 use crate::tool::node::arguments::with_watch;
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
+use zipnet_process::flags;
 
 use crate::error::{CliError, Outcome, bail};
-use crate::flags;
 use crate::tool::node::arguments::with_endpoint;
 use crate::tool::node::status::{POLL, causes, has_active_leader, is_ready, seconds};
 use crate::tool::node::{self, NotFound};

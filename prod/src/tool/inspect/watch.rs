@@ -5,12 +5,12 @@ use std::io::IsTerminal as _;
 use std::time::Duration;
 
 use clap::ArgMatches;
+use zipnet_process::{flags, terminal};
 
 use crate::error::{CliError, Outcome};
 use crate::tool::node::status::POLL;
 use crate::tool::node::{self, NotFound, Target};
 use crate::tool::signals;
-use crate::{flags, terminal};
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 

@@ -11,8 +11,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::Serialize;
 use serde_json::{Value, json};
 use zipnet::{Doubt, PeerId};
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::status::Standing;
-use zipnet_node::descriptor::Descriptor;
 use zipnet_reader::Item;
 use zipnet_reader::conversation::{Conversation, Moment};
 

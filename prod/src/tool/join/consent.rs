@@ -4,11 +4,11 @@ use std::path::Path;
 
 use zipnet::Digest;
 use zipnet_facts::ExitCode;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_process::terminal;
 
 use super::{folder, say, upgrade};
 use crate::error::CliError;
-use crate::terminal;
 use crate::tool::descriptor::comparison::differences;
 use crate::tool::descriptor::show::unusable;
 use crate::tool::descriptor::verify::check_fingerprint;

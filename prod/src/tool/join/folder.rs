@@ -5,15 +5,16 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use zipnet::PeerId;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_process::terminal;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use super::upgrade;
 use crate::error::{CliError, Context as _, bail};
+use crate::files;
 use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::word;
-use crate::{files, terminal};
 
 pub(super) const CLIENT: &str = "client";
 const SECRET: &str = "secret";

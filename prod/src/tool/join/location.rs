@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use zipnet_process::terminal;
 use zipnet_transport::addresses::instance_folder;
 
-use super::FOLDER;
 use super::folder::{REQUEST, has_identity};
-use super::path_list;
 use super::state_roots::StateRoots;
+use super::{FOLDER, path_list};
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal;
 use crate::tool::shell::word;
 
 /// This file, beside the default folder, lists the user's other member folders of the instance, one per line.

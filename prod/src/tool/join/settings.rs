@@ -8,13 +8,12 @@ use zipnet::Config;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{DESCRIPTOR, Holds, LISTEN, Origin, SECRET, STATE_DIR};
-use zipnet_link::config::ProxyChoice;
-use zipnet_node::config::content_key;
-use zipnet_node::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::{ProxyChoice, content_key};
+use zipnet_process::flags;
 
 use super::folder::MemberFolder;
 use crate::error::CliError;
-use crate::flags;
 use crate::tool::descriptor::FILE;
 use crate::tool::descriptor::client_settings::flag;
 

@@ -1,9 +1,10 @@
 //! The flags that select a running node, and others that the commands for nodes share.
 
 use clap::{Arg, Command};
-use zipnet_node::config::parse_address;
+use zipnet_link::config::parse_address;
+use zipnet_process::flags;
 
-use crate::{digits, flags};
+use crate::digits;
 
 /// Adds the flags that select a node on this machine.
 pub(crate) fn with_node(command: Command) -> Command {

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use zipnet_node::config::parse_peer_address;
-use zipnet_node::status::ServerStatus;
+use zipnet_link::config::parse_peer_address;
+use zipnet_link::status::ServerStatus;
 
 use super::Target;
 use crate::error::{CliError, Context as _, bail};

@@ -12,6 +12,9 @@ use tokio::task::block_in_place;
 use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Doubt, Reader};
 use zipnet_core::archive::Entry;
+use zipnet_process::observation::archive::{self as monitoring, Counters};
+use zipnet_process::observation::{listen, serve};
+use zipnet_process::{flags, terminal};
 use zipnet_reader::layout::QUEUE;
 use zipnet_reader::{Catalog, Delivered, Queue, Retention, Writer};
 use zipnet_transport::archive::Folder;
@@ -19,10 +22,7 @@ use zipnet_transport::http::redacted;
 
 use super::reader;
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::observation::archive::Counters;
-use crate::observation::{archive as monitoring, listen, serve};
 use crate::tool::signals;
-use crate::{flags, terminal};
 
 mod inspect;
 

@@ -7,9 +7,10 @@ use serde::{Deserialize, Serialize};
 use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
 use zipnet_core::crypto::key::Signature;
 use zipnet_facts::pasted;
+use zipnet_process::terminal;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{files, terminal};
+use crate::files;
 
 /// The value of the field `format`.
 const FORMAT: &str = "zipnet evidence 1";
@@ -153,7 +154,7 @@ fn sentence(pair: &Contradiction) -> String {
 }
 
 fn read(path: &Path) -> Result<Contradiction, CliError> {
-    let text = pasted::plain(&zipnet_reports::input::text(path, BYTES_MAX)?);
+    let text = pasted::plain(&zipnet_reports_format::input::text(path, BYTES_MAX)?);
     let file: File = serde_json::from_str(&text).map_err(|reason| files::json_mistake(&reason))?;
     let pair = file.contradiction()?;
     pair.verify()?;

@@ -14,14 +14,14 @@ use zipnet_facts::variable::{
     MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SECRET, SECRET_FILE, SERVERS, SLOT_BYTES, STATE_DIR,
     TAG_LEN, TCP, UNIVERSE,
 };
-use zipnet_node::config::content_key;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::content_key;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_process::{flags, terminal};
 use zipnet_reader::Positions;
 use zipnet_transport::addresses::instance_folder;
 
 use crate::error::{CliError, Outcome};
 use crate::tool::{join, node, proxy};
-use crate::{flags, terminal};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine. Only a private
 /// instance needs their secret and state folder.

@@ -7,12 +7,12 @@ use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::signatures::checkpoint::verifier_key;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
-use zipnet_reports::input;
+use zipnet_process::{flags, terminal};
+use zipnet_reports_format::input;
 
 use super::message;
 use crate::error::{CliError, Context as _, Outcome};
 use crate::tool::descriptor;
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     let servers = flags::peer_list("servers").required_unless_present("descriptor");

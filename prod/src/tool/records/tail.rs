@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use clap::{ArgMatches, Command};
 use zipnet::{Broadcast, Decoding, Digest, Doubt, Reader, Refused, Round};
 use zipnet_facts::variable::DESCRIPTOR;
+use zipnet_process::{flags, terminal};
 
 use self::bookmark::Bookmark;
 use self::filter::Filter;
@@ -15,7 +16,6 @@ use self::style::{Style, gap};
 use super::{evidence, message, reader, receipt};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
-use crate::{flags, terminal};
 
 mod bookmark;
 mod consumer;

@@ -5,14 +5,15 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use clap::{ArgMatches, Command};
-use zipnet_node::remembered;
+use zipnet_link::state_files::remembered;
+use zipnet_process::{flags, terminal};
 use zipnet_world::disk::{Content, OWN, PORT};
 
 use super::backup_file::{Backup, FORMAT};
 use crate::error::{Context as _, Outcome};
+use crate::files;
 use crate::tool::node;
 use crate::tool::node::arguments::with_node;
-use crate::{files, flags, terminal};
 
 pub(crate) fn command() -> Command {
     with_node(

@@ -4,7 +4,7 @@
 //! the addresses, a server on a new disk finds its peers. It then joins as a new member, and gets the log from them.
 
 use serde::{Deserialize, Serialize};
-use zipnet_node::config::parse_peer_address;
+use zipnet_link::config::parse_peer_address;
 
 use crate::error::{CliError, Context as _, bail};
 use crate::files;

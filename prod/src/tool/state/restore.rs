@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
-use zipnet_node::remembered;
+use zipnet_link::state_files::remembered;
+use zipnet_process::{flags, terminal};
 use zipnet_world::disk::{Folder, OWN, PORT};
 
 use super::backup_file::read;
 use crate::error::{Context as _, Outcome};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     Command::new("restore")

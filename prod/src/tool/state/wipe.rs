@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
+use zipnet_process::{flags, terminal};
 use zipnet_transport::archive::HISTORY;
 use zipnet_world::disk::{Content, Folder};
 
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     Command::new("wipe")

@@ -17,12 +17,12 @@ use clap::{Arg, ArgMatches, Command};
 use serde::Serialize;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::wire::SERVERS_MAX;
+use zipnet_process::{flags, lines, terminal};
 
 use self::ledger::MESSAGE;
 use super::processes::bin_dir;
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::{parameters, signals};
-use crate::{flags, lines, terminal};
 
 mod activity;
 mod cost;

@@ -13,18 +13,19 @@ use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
 use zipnet_facts::deployment::{self, MESSAGES_PER_DAY};
 use zipnet_facts::duration::canonical;
 use zipnet_facts::variable::{ROUND_PERIOD, SEND_DELAY};
-use zipnet_node::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_process::{flags, terminal};
 
 use self::demo::Demo;
 use super::processes::{Network, Node, bin_dir, keep};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::join::Membership;
+use crate::files;
 use crate::tool::join::page::Page;
+use crate::tool::join::{self, Membership};
 use crate::tool::records::tail::style::Style;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
-use crate::tool::{descriptor, join, parameters, signals};
-use crate::{files, flags, terminal};
+use crate::tool::{descriptor, parameters, signals};
 
 mod demo;
 

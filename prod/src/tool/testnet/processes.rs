@@ -13,14 +13,13 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::mpsc;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::{Account, Fact};
-
 use zipnet_facts::variable::TEST_SWITCH;
+use zipnet_facts::{Account, Fact};
+use zipnet_process::core_dumps::DUMPABLE;
+use zipnet_process::{admin, flags, terminal};
 
-use crate::core_dumps::DUMPABLE;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::secret::{fresh_secret, identity};
-use crate::{admin, flags, terminal};
 
 /// How long a node may take to log its address.
 const START: Duration = Duration::from_secs(20);

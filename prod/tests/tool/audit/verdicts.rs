@@ -7,7 +7,7 @@ use flate2::write::GzEncoder;
 use serde_json::json;
 use zipnet_core::signatures::checkpoint::{Note, Origin};
 use zipnet_facts::{Fact, RoundEnd};
-use zipnet_reports::audit_log::{Entry, Header, MAGIC, Reader};
+use zipnet_reports_format::audit_log::{Entry, Header, MAGIC, Reader};
 
 use super::{RUN, Run, finds, identity, read};
 use crate::support::sample;

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::Folder;
 use crate::support::{NAME, command};

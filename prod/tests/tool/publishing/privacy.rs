@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use serde_json::Value;
-use zipnet_prod::admin;
+use zipnet_process::admin;
 
 use crate::support::{Instance, Node, Process, binary, run, variables};
 

@@ -16,7 +16,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_link::config::Part;
 
 use super::{Anonymity, Envelope, HEADERS_MAX, Trace};
-use crate::observation::Seen;
+use crate::observation::{Seen, Setting};
 
 type List = Arc<BTreeSet<PeerId>>;
 
@@ -45,7 +45,7 @@ struct Server {
 
 impl Promises {
     pub(super) fn see(&mut self, peer: PeerId, seen: Seen<'_>) {
-        if let Seen::Configured(config) = seen {
+        if let Seen::Setting(Setting::Config(config)) = seen {
             self.0.remove(&peer);
             if let (Part::Server(part), Some(list)) = (&config.part, &config.allowed_clients)
                 && let Some(max_absent) = part.max_absent
@@ -56,7 +56,7 @@ impl Promises {
         }
         let Some(server) = self.0.get_mut(&peer) else { return };
         match seen {
-            Seen::AllowsClients(list) => server.given = Arc::new(list.clone()),
+            Seen::Setting(Setting::AllowedClients(list)) => server.given = Arc::new(list.clone()),
             Seen::Step(Step::Allows(list)) => server.list = Arc::new(list.clone()),
             Seen::Step(Step::Took { effects, .. }) => {
                 for effect in effects.iter() {
@@ -94,13 +94,13 @@ impl Anonymity {
         let (n, round, name) = (list.len(), trace.round, self.called(server));
         let authors = self.possible_authors(server, first, participants);
         let written =
-            first.honest(&self.liars).filter(|it| it.sender.writes && participants.contains(&it.client));
+            first.honest(&self.byzantine).filter(|it| it.sender.writes && participants.contains(&it.client));
         for Envelope { client, sender, .. } in written {
             let rule = |other: &Envelope| (other.sender.settings.cadence, other.sender.settings.floor);
             let others = first
-                .honest(&self.liars)
+                .honest(&self.byzantine)
                 .filter(|it| rule(it) != (sender.settings.cadence, sender.settings.floor));
-            let d = others.map(|it| &it.client).chain(&self.liars).filter(|it| list.contains(it)).count();
+            let d = others.map(|it| &it.client).chain(&self.byzantine).filter(|it| list.contains(it)).count();
             let among = if authors.contains(client) { authors.intersection(list).count() } else { 0 };
             if among + m + d < n {
                 return Err(format!(
@@ -157,7 +157,7 @@ mod tests {
         if let Part::Server(part) = &mut config.part {
             part.max_absent = Some(MaxAbsent::Percent(25));
         }
-        judge.see("server-1", Seen::Configured(&config)).unwrap();
+        judge.see("server-1", Seen::Setting(Setting::Config(&config))).unwrap();
         judge
     }
 
@@ -176,7 +176,7 @@ mod tests {
         sign(&mut judge, 1);
         let said = judge.partial("server-1", 1, &["client-1", "client-2", "client-5"]).unwrap_err();
         assert!(said.ends_with("without 2 of its 4 listed clients, but allows only 1"), "{said}");
-        judge.see("server-1", Seen::AllowsClients(&longer)).unwrap();
+        judge.see("server-1", Seen::Setting(Setting::AllowedClients(&longer))).unwrap();
         sign(&mut judge, 2);
         sign(&mut judge, 3);
         judge.partial("server-1", 2, &FIVE[..3]).expect("the server had not read the longer list");
@@ -208,7 +208,7 @@ mod tests {
             ("client-3", 4, Some("hides among 0 clients")),
         ] {
             let mut judge = judge();
-            judge.see("client-3", Seen::Configured(&config)).unwrap();
+            judge.see("client-3", Seen::Setting(Setting::Config(&config))).unwrap();
             sign(&mut judge, 1);
             judge.envelope(writer, 1, Some(b"message")).unwrap();
             judge.envelope("client-3", 1, None).unwrap();

@@ -4,7 +4,7 @@ use litemap::LiteMap;
 use zipnet_core::wire::message::Header;
 use zipnet_link::config::Part;
 
-use crate::observation::Seen;
+use crate::observation::{Seen, Setting};
 
 /// The settings that decide when a client may write. The adversary knows them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +28,7 @@ pub(super) struct Senders(LiteMap<usize, Settings>);
 
 impl Senders {
     pub(super) fn see(&mut self, node: usize, seen: Seen<'_>) {
-        if let Seen::Configured(config) = seen
+        if let Seen::Setting(Setting::Config(config)) = seen
             && let Part::Client(part) = &config.part
         {
             self.0.insert(node, Settings { cadence: part.cadence, floor: part.min_participants });

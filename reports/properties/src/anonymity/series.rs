@@ -11,7 +11,7 @@ use zipnet_core::types::id::{Digest, Round};
 use zipnet_facts::Fact;
 
 use crate::digests::hash;
-use crate::observation::Seen;
+use crate::observation::{Internal, Seen};
 
 /// One process of a client.
 #[derive(Debug, Default)]
@@ -45,10 +45,10 @@ impl Writer {
         match seen {
             Seen::Started(start) if start.is_opaque => *self = Self { is_opaque: true, ..Self::default() },
             Seen::Step(Step::Client(_)) => *self = Self::default(),
-            Seen::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. }) => {
+            Seen::Internal(Internal::Mixed(mixed @ Mixed { what: Mixture::Envelope { payload }, .. })) => {
                 return self.envelope(mixed, payload.map(hash));
             }
-            Seen::Sealed { request, header } => {
+            Seen::Internal(Internal::Sealed { request, header }) => {
                 if let Some(first) = self.first.as_mut().filter(|first| first.header == header) {
                     first.request = Some(request);
                 }

@@ -9,6 +9,7 @@ use zipnet_facts::RoundEnd;
 
 use super::super::sample::{lines_lost, peer, started, subject};
 use super::*;
+use crate::observation::Internal;
 
 const LOG: LogId = LogId([1; 32]);
 const THREE: [&str; 3] = ["client-1", "client-2", "client-3"];
@@ -16,6 +17,7 @@ const THREE: [&str; 3] = ["client-1", "client-2", "client-3"];
 /// A committee of two servers, and what its nodes mix.
 struct Play {
     property: Anonymity,
+    cluster: Cluster,
     liars: BTreeSet<&'static str>,
 }
 
@@ -28,7 +30,11 @@ impl Play {
     }
 
     fn lying(liars: impl IntoIterator<Item = &'static str>) -> Self {
-        let mut play = Self { property: Anonymity::default(), liars: liars.into_iter().collect() };
+        let mut play = Self {
+            property: Anonymity::default(),
+            cluster: Cluster::default(),
+            liars: liars.into_iter().collect(),
+        };
         for name in ["server-1", "server-2", "client-1", "client-2", "client-3"] {
             play.see(name, started()).expect("nobody has done anything");
         }
@@ -36,8 +42,9 @@ impl Play {
     }
 
     fn see(&mut self, name: &str, seen: Seen<'_>) -> Going {
-        let subject = Subject { liar: self.liars.contains(name), ..subject(name) };
-        self.property.see(Time::default(), &subject, seen)
+        let subject = Subject { is_byzantine: self.liars.contains(name), ..subject(name) };
+        self.cluster.see(Time::default(), &subject, seen);
+        self.property.see(Time::default(), &subject, seen, &self.cluster)
     }
 
     fn mix(&mut self, name: &str, round: u64, what: Mixture<'_>, pads: &[(&str, Pad)], body: &[u8]) -> Going {
@@ -45,7 +52,7 @@ impl Play {
         let pads: Vec<_> = pads.iter().map(|(with, pad)| (peer(with), *pad)).collect();
         let digest = header.digest();
         let mixed = Mixed { peer: peer(name), key: None, header: &header, digest, what, pads: &pads, body };
-        self.see(name, Seen::Mixed(&mixed))
+        self.see(name, Seen::Internal(Internal::Mixed(&mixed)))
     }
 
     /// Makes an envelope with these pads. `content` distinguishes it from others of the same client.
@@ -107,7 +114,7 @@ impl Play {
     /// A client has sealed a request.
     fn sealed(&mut self, client: &str, round: u64, request: u64) -> Going {
         let (request, header) = (RequestId(request), header(round).digest());
-        self.see(client, Seen::Sealed { request, header })
+        self.see(client, Seen::Internal(Internal::Sealed { request, header }))
     }
 
     fn round(&mut self, round: u64, clients: &[&str]) -> Going {
@@ -416,7 +423,10 @@ fn a_request_behind_a_gap_may_be_another_one() {
 fn where_nobody_is_seen_to_mix_nothing_is_said() {
     let mut play = Play::new();
     play.finalize(1).expect("a round");
-    assert_eq!(play.property.cannot_tell(), Some("the contents of envelopes and partials are not visible"));
+    assert_eq!(
+        play.property.cannot_tell(&play.cluster),
+        Some("the contents of envelopes and partials are not visible")
+    );
     play.envelopes(2, &THREE).expect("not judged");
-    assert_eq!(play.property.cannot_tell(), None);
+    assert_eq!(play.property.cannot_tell(&play.cluster), None);
 }

@@ -11,7 +11,7 @@ use zipnet_core::wire::relay::RelayMessage;
 
 use super::{Verdict, digests};
 use crate::lite_set::LiteSet;
-use crate::observation::Seen;
+use crate::observation::{Request, Seen, Setting};
 
 /// How many values of one kind are examined in a run. Each has another size.
 const SIZES_MAX: usize = 12;
@@ -33,8 +33,10 @@ pub(super) struct Samples {
 impl Samples {
     pub(super) fn see(&mut self, seen: Seen<'_>) -> Verdict {
         match seen {
-            Seen::Declared(statement) => digests::statement(statement)?,
-            Seen::Described { operators, .. } => operators.statements().try_for_each(digests::statement)?,
+            Seen::Request(Request::Statement(statement)) => digests::statement(statement)?,
+            Seen::Setting(Setting::Descriptor { operators, .. }) => {
+                operators.statements().try_for_each(digests::statement)?
+            }
             Seen::Step(Step::Serves(_, Some(registry)))
                 if self.picks(Kind::Registry, registry.bundles().len()) =>
             {

@@ -8,19 +8,13 @@ use zipnet_facts::Fact;
 
 use super::BLAMES;
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Subject};
 
-/// A freeze of this length breaks all links of a node.
-const LONG: Duration = Duration::from_secs(15);
 /// How long a healthy peer may wait before it dials again.
 const REDIAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct Freezes {
-    /// Since when each frozen process has been frozen.
-    frozen: LiteMap<usize, Time>,
-    /// When each process last resumed after a long freeze.
-    resumed: LiteMap<usize, Time>,
     /// When each node's wall clock was last set forward, which looks like a suspension to it.
     jumped: LiteMap<usize, Time>,
 }
@@ -35,20 +29,9 @@ impl Freezes {
     ) -> Result<(), String> {
         let (node, name) = (subject.node, &subject.name);
         match seen {
-            Seen::Started(_) => {
-                self.frozen.remove(&node);
-                self.resumed.remove(&node);
-            }
-            Seen::WallClockJumps(_) => _ = self.jumped.insert(node, now),
-            Seen::Paused { over: false } => _ = self.frozen.insert(node, now),
-            Seen::Paused { over: true } => {
-                let frozen_at = self.frozen.remove(&node);
-                if frozen_at.is_some_and(|since| now.since(since) >= LONG) {
-                    self.resumed.insert(node, now);
-                }
-            }
+            Seen::Fault(Fault::WallClockJumps(_)) => _ = self.jumped.insert(node, now),
             Seen::Fact(Fact::Stalled { causes }) => {
-                let has_just_resumed = self.resumed.get(&node).is_some_and(|at| now.since(*at) < REDIAL);
+                let has_just_resumed = cluster.resumed_at(node).is_some_and(|at| now.since(at) < REDIAL);
                 let had_fault = cluster.was_faulty_within(node, grace::BLAME, now)
                     || cluster.clock_wrong_until(node).is_some()
                     || self.jumped.get(&node).is_some_and(|at| now.since(*at) < grace::BLAME);

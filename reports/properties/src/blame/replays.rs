@@ -9,7 +9,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::grace;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Subject};
 
 #[derive(Debug, Default)]
 pub(super) struct Replays {
@@ -25,7 +25,7 @@ pub(super) struct Replays {
 impl Replays {
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
-            Seen::Repeats => self.are_possible = true,
+            Seen::Fault(Fault::Replays) => self.are_possible = true,
             Seen::Fact(Fact::RoundOpened { log, round, .. }) => {
                 self.opened_at.entry(*round).or_default().insert(*log, now);
             }

@@ -8,7 +8,7 @@ use core::time::Duration;
 use zipnet_core::types::time::Time;
 
 use super::grace;
-use crate::observation::Seen;
+use crate::observation::{Fault, Request, Seen, Setting};
 
 /// One action on several nodes, or one cut between them, is observed several times within this time.
 const SAME_DISTURBANCE: Duration = Duration::from_secs(1);
@@ -26,15 +26,17 @@ impl Overlap {
     /// `has_fault` says whether a fault was active before this observation.
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>, has_fault: bool) {
         match seen {
-            Seen::Hindered { over: false }
-            | Seen::SignaturesDelayed { over: false }
+            Seen::Fault(Fault::Changed { over: false })
+            | Seen::Fault(Fault::SignaturesDelayed { over: false })
             | Seen::Killed
             | Seen::Exited { .. }
-            | Seen::Deviates
-            | Seen::AllowsClients(_)
-            | Seen::Approves(_)
-            | Seen::Declared(_) => self.begin(now, has_fault),
-            Seen::Hindered { over: true } | Seen::SignaturesDelayed { over: true } | Seen::Started(_) => {
+            | Seen::Fault(Fault::Deviates)
+            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Request(Request::Approve(_))
+            | Seen::Request(Request::Statement(_)) => self.begin(now, has_fault),
+            Seen::Fault(Fault::Changed { over: true })
+            | Seen::Fault(Fault::SignaturesDelayed { over: true })
+            | Seen::Started(_) => {
                 self.forget_if_healed(now, has_fault);
                 self.changed_at = now;
             }

@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::grace;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Subject};
 
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
@@ -38,7 +38,7 @@ impl Recovery {
             Seen::Exited { .. } | Seen::Killed => self.fail(subject.peer, Time::NEVER),
             _ if seen.is_fault_change() => self.fail(subject.peer, now),
             // A node that declines an aggregator waits for a decision of its operator.
-            Seen::DiskLost
+            Seen::Fault(Fault::DiskLost)
             | Seen::Fact(Fact::HeaderDeclined { reason: Refused::AggregatorNotConfigured, .. }) => {
                 self.fail(subject.peer, now);
             }

@@ -10,7 +10,7 @@ use zipnet_core::wire::broadcast::{Contents, Verdict};
 use zipnet_core::wire::message::Record;
 use zipnet_facts::Fact;
 
-use crate::observation::Seen;
+use crate::observation::{Internal, Seen};
 
 /// A note appears if more than half of this many rounds count.
 const RECENT: usize = 8;
@@ -51,7 +51,7 @@ impl Noise {
             Seen::Fact(fact) => {
                 self.awaits_record = matches!(fact, Fact::RoundFinalized { .. } | Fact::RoundApplied { .. });
             }
-            Seen::Record(record) if self.awaits_record => {
+            Seen::Internal(Internal::Record(record)) if self.awaits_record => {
                 let bounds = self.bounds(record, is_byzantine);
                 self.all = self.all.plus(&bounds);
                 self.recent.push_front(bounds);
@@ -129,7 +129,7 @@ mod tests {
             chain,
         };
         let mut noise = Noise { awaits_record: true, ..Noise::default() };
-        (0..5).for_each(|_| noise.see(Seen::Record(&record), is_byzantine));
+        (0..5).for_each(|_| noise.see(Seen::Internal(Internal::Record(&record)), is_byzantine));
         noise
     }
 

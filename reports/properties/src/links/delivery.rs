@@ -16,7 +16,7 @@ use super::nodes::Nodes;
 use crate::audience::Audiences;
 use crate::cluster::grace;
 use crate::model::common_input;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Subject};
 
 #[derive(Debug, Default)]
 pub(super) struct Delivery {
@@ -52,7 +52,9 @@ impl Delivery {
         self.audiences.see(subject, seen);
         match seen {
             _ if seen.begins() => self.links.retain(|(node, _), _| *node != subject.node),
-            Seen::Transmits { to, bytes } if nodes.tracked.processes.contains_key(&subject.node) => {
+            Seen::Internal(Internal::Transmits { to, bytes })
+                if nodes.tracked.processes.contains_key(&subject.node) =>
+            {
                 return self.transmit(subject, to, bytes);
             }
             Seen::Step(Step::Took { input, effects, .. }) => {

@@ -16,7 +16,7 @@ use zipnet_facts::Fact;
 
 use super::nodes::{Nodes, Process};
 use crate::cluster::grace;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Seen, Setting, Subject};
 
 /// The first and the longest wait between two dials.
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
@@ -78,7 +78,7 @@ impl Dialing {
         if seen.begins() {
             self.dialers.remove(&subject.node);
         }
-        if let Seen::Network { latency, delay_max } = seen {
+        if let Seen::Setting(Setting::Network { latency, delay_max }) = seen {
             self.handshake = latency * TRIPS + delay_max;
         }
         let Some(fact) = seen.fact() else { return };

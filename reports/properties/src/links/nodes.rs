@@ -10,7 +10,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Setting, Subject};
 
 /// How long a starting process waits for its first quote before it takes connections.
 const FIRST_QUOTE: Duration = Duration::from_secs(3);
@@ -57,12 +57,16 @@ impl Processes {
                     up_since: Time::NEVER,
                     attests: false,
                 };
-                if !subject.liar && !start.is_opaque {
+                if !subject.is_byzantine && !start.is_opaque {
                     self.processes.insert(node, process);
                 }
             }
-            Seen::Exited { .. } | Seen::Killed | Seen::Deviates => _ = self.processes.remove(&node),
-            Seen::Runs { image: Some(_) } => self.change(node, |process| process.attests = true),
+            Seen::Exited { .. } | Seen::Killed | Seen::Fault(Fault::Deviates) => {
+                _ = self.processes.remove(&node)
+            }
+            Seen::Setting(Setting::Image { image: Some(_) }) => {
+                self.change(node, |process| process.attests = true)
+            }
             Seen::Fact(Fact::Up { .. }) => self.change(node, |process| {
                 process.up_since = if process.attests { now.after(FIRST_QUOTE) } else { now };
             }),

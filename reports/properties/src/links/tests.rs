@@ -7,10 +7,13 @@ use zipnet_facts::{Fact, Farewell, Refusal};
 
 use super::*;
 use crate::cluster::grace;
-use crate::observation::Start;
+use crate::observation::{Fault, Internal, Setting, Start};
 use crate::sample::{Judge, peer, started, subject};
 
-const PACES: Seen<'_> = Seen::Paces { period: grace::LINK_OR_DELIVERY, deadline: grace::LINK_OR_DELIVERY };
+const PACES: Seen<'_> = Seen::Setting(Setting::RoundTiming {
+    period: grace::LINK_OR_DELIVERY,
+    deadline: grace::LINK_OR_DELIVERY,
+});
 
 fn start(judge: &mut Judge<Links>, name: &str) {
     let reads = name == "client-reader";
@@ -82,7 +85,9 @@ fn a_server_links_with_a_voter_unless_there_is_a_reason() {
     assert!(holds("server-1", Seen::Fact(&Fact::Linked { peer: peer("server-2"), role: Role::Server })));
     let refused = Fact::PeerRefused { peer: peer("server-1"), reason: Refusal::GroupProof };
     assert!(holds("server-2", Seen::Fact(&refused)));
-    assert!(holds("server-2", Seen::Hindered { over: false }) && holds("server-2", Seen::Killed));
+    assert!(
+        holds("server-2", Seen::Fault(Fault::Changed { over: false })) && holds("server-2", Seen::Killed)
+    );
 }
 
 #[test]
@@ -101,8 +106,11 @@ fn a_link_returns_the_sooner_the_shorter_its_outage_was() {
 
 #[test]
 fn a_slow_network_or_a_recent_fault_extends_the_time_for_a_link() {
-    let network = Seen::Network { latency: Duration::from_secs(1), delay_max: Duration::from_secs(2) };
-    let fault = [Seen::Hindered { over: false }, Seen::Hindered { over: true }];
+    let network = Seen::Setting(Setting::Network {
+        latency: Duration::from_secs(1),
+        delay_max: Duration::from_secs(2),
+    });
+    let fault = [Seen::Fault(Fault::Changed { over: false }), Seen::Fault(Fault::Changed { over: true })];
     for (reason, pair) in [&[network][..], &fault].map(|it| (it, ["client-1", "aggregator-1"])) {
         let mut judge = running(&pair);
         restart(&mut judge, pair, None, Duration::ZERO);
@@ -129,7 +137,9 @@ fn holds_with(sender: &str, emitted: &[&[u8]], transmitted: &[&[u8]]) -> bool {
     let sent = Vec::from_iter(emitted.iter().map(|bytes| ("aggregator-1", *bytes)));
     step(&mut judge, sender, Input::Linked { peer: to, role: Role::Aggregator }, &sent).unwrap();
 
-    transmitted.iter().all(|bytes| judge.see(sender, Seen::Transmits { to, bytes }).is_ok())
+    transmitted
+        .iter()
+        .all(|bytes| judge.see(sender, Seen::Internal(Internal::Transmits { to, bytes })).is_ok())
         && holds_after(&mut judge, grace::LINK_OR_DELIVERY)
 }
 

@@ -7,7 +7,7 @@ use zipnet_core::types::id::{GroupId, PeerId};
 use zipnet_facts::{Fact, Refusal};
 
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Seen, Setting, Subject};
 
 /// What each identity has ever been, because a handshake may be reported after a restart.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl Handshakes {
                 self.groups.entry(peer).or_default().extend(start.group);
                 self.nodes.entry(peer).or_default().insert(subject.node);
             }
-            (Seen::AllowsServers(_), _) => _ = self.listing.insert(peer),
+            (Seen::Setting(Setting::AllowedServers(_)), _) => _ = self.listing.insert(peer),
             (_, Some(Fact::Up { network, instance, .. })) => {
                 self.instances.entry(peer).or_default().insert((network.clone(), instance.clone()));
             }

@@ -12,7 +12,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, need};
-use crate::observation::{Seen, Stored};
+use crate::observation::{Fault, Internal, Seen, Setting, Stored};
 
 /// How long an aggregator may take to store its trusted servers.
 const WRITTEN: Duration = Duration::from_secs(2);
@@ -67,17 +67,19 @@ impl Disk {
                 self.tell(now, fact, is_faulty);
             }
             Seen::Fact(fact) => self.tell(now, fact, is_faulty),
-            Seen::Configured(config) => {
+            Seen::Setting(Setting::Config(config)) => {
                 self.kept_max = config.tuning.keep_after_snapshot + config.tuning.snapshot_every;
                 (self.logged, self.purges) = Default::default();
             }
-            Seen::Acknowledges { term, index } => {
+            Seen::Internal(Internal::Acknowledges { term, index }) => {
                 self.term = self.term.max(term);
                 self.acknowledged = self.acknowledged.max((term, index));
                 need(index <= self.reached, "acknowledges an entry that it has not stored")?;
             }
-            Seen::Vouches { record } => self.signed = self.signed.max(self.records.get(&record).copied()),
-            Seen::Stored(stored) => {
+            Seen::Internal(Internal::Vouches { record }) => {
+                self.signed = self.signed.max(self.records.get(&record).copied())
+            }
+            Seen::Internal(Internal::Stored(stored)) => {
                 self.compare(stored)?;
                 let due = self.purges.extract_if(.., |(_, by)| *by <= now).map(|(index, _)| index).max();
                 let last = due.and_then(|snapshot| snapshot.checked_sub(self.kept_max));
@@ -87,7 +89,7 @@ impl Disk {
                 self.purges.clear();
                 self.believed.take_if(|(_, written)| is_faulty && now < *written);
             }
-            Seen::DiskLost | Seen::FileFailed => self.believed = None,
+            Seen::Fault(Fault::DiskLost) | Seen::Fault(Fault::FileFailed) => self.believed = None,
             Seen::Killed | Seen::Exited { .. } => _ = self.believed.take_if(|(_, written)| now < *written),
             Seen::Step(Step::Server(_)) => self.is_followed = true,
             // It keeps nothing of another instance.
@@ -193,7 +195,8 @@ mod tests {
         for (term, entries, holds) in [(2, vec![0, 1], true), (2, vec![0], false), (3, vec![0], true)] {
             let mut disk = Disk::default();
             disk.tell(Time(0), &Fact::Appended { index: 1, term: 2 }, false);
-            disk.see(Time(0), Seen::Acknowledges { term: 2, index: Some(1) }, false).unwrap();
+            disk.see(Time(0), Seen::Internal(Internal::Acknowledges { term: 2, index: Some(1) }), false)
+                .unwrap();
             assert_eq!(disk.compare(&Stored { term, entries, ..Stored::default() }).is_ok(), holds);
         }
     }

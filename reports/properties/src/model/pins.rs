@@ -13,7 +13,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::Fact;
 
 use super::turn::{Verdict, common_input, need};
-use crate::observation::Seen;
+use crate::observation::{Fault, Request, Seen, Setting};
 
 type Servers = BTreeSet<PeerId>;
 
@@ -52,16 +52,16 @@ impl Statements {
     pub(super) fn see(&mut self, node: usize, seen: Seen<'_>) -> Verdict {
         match seen {
             Seen::Started(_) => _ = self.processes.remove(&node),
-            Seen::DiskLost => self.stored.retain(|(owner, _), _| *owner != node),
-            Seen::KeptStatements(kept) => {
+            Seen::Fault(Fault::DiskLost) => self.stored.retain(|(owner, _), _| *owner != node),
+            Seen::Setting(Setting::StoredStatements(kept)) => {
                 self.stored.retain(|(owner, _), _| *owner != node);
                 for statement in kept {
                     let stored = self.stored.entry((node, statement.operator)).or_default();
                     *stored = statement.declares.sequence.max(*stored);
                 }
             }
-            Seen::Declared(statement) => self.add(statement),
-            Seen::Described { operators, pins } => {
+            Seen::Request(Request::Statement(statement)) => self.add(statement),
+            Seen::Setting(Setting::Descriptor { operators, pins }) => {
                 let mut accepted_servers = LiteMap::new();
                 for statement in operators.statements() {
                     accepted_servers.insert(statement.operator, None);
@@ -195,7 +195,13 @@ mod tests {
     fn start(model: &mut Statements) {
         model.see(0, Seen::Started(Start::default())).unwrap();
         model
-            .see(0, Seen::Described { operators: &descriptor(statement(1, 1)), pins: &Servers::new() })
+            .see(
+                0,
+                Seen::Setting(Setting::Descriptor {
+                    operators: &descriptor(statement(1, 1)),
+                    pins: &Servers::new(),
+                }),
+            )
             .unwrap();
     }
 
@@ -214,7 +220,7 @@ mod tests {
     fn a_node_accepts_only_signed_statements_in_rising_order() {
         let mut model = Statements::default();
         start(&mut model);
-        model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
+        model.see(0, Seen::Request(Request::Statement(&statement(2, 2)))).unwrap();
         assert!(!accepts(&mut model, 2, 3) && !accepts(&mut model, 3, 2));
         assert!(accepts(&mut model, 2, 2) && !accepts(&mut model, 1, 1));
     }
@@ -229,7 +235,7 @@ mod tests {
         assert!(see(Step::Pinned(&descriptor(statement(1, 1)).pins(&Servers::new()))));
         assert!(see(took));
 
-        model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
+        model.see(0, Seen::Request(Request::Statement(&statement(2, 2)))).unwrap();
         assert!(accepts(&mut model, 2, 2) && pins(&mut model, 2));
         model.see(0, Seen::Step(took)).unwrap();
         model.see(0, Seen::Step(Step::Shared(&took))).expect_err("only the client has the new pins");
@@ -239,7 +245,7 @@ mod tests {
     fn a_conflicting_statement_only_adds_pins() {
         let mut model = Statements::default();
         start(&mut model);
-        model.see(0, Seen::Declared(&statement(1, 2))).unwrap();
+        model.see(0, Seen::Request(Request::Statement(&statement(1, 2)))).unwrap();
         assert!(!accepts(&mut model, 1, 2));
         let (operator, servers) = (statement(1, 1).operator, vec![PeerId([1; 32]), PeerId([2; 32])]);
         let pair = Fact::StatementAccepted { operator, sequence: 1, servers };
@@ -253,11 +259,11 @@ mod tests {
         let mut model = Statements::default();
         start(&mut model);
         assert!(pins(&mut model, 1) && !pins(&mut model, 2));
-        model.see(0, Seen::Declared(&statement(2, 2))).unwrap();
+        model.see(0, Seen::Request(Request::Statement(&statement(2, 2)))).unwrap();
         assert!(accepts(&mut model, 2, 2));
         start(&mut model);
         assert!(pins(&mut model, 2) && !pins(&mut model, 1));
-        model.see(0, Seen::DiskLost).unwrap();
+        model.see(0, Seen::Fault(Fault::DiskLost)).unwrap();
         start(&mut model);
         assert!(pins(&mut model, 1));
     }

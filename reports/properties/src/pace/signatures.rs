@@ -9,7 +9,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Seen, Setting, Subject};
 
 /// So many first rounds must take at least half as many periods.
 const ROUNDS: u32 = 12;
@@ -36,14 +36,16 @@ impl Signatures {
         seen: Seen<'_>,
         cluster: &Cluster,
     ) -> Result<(), String> {
-        if let Seen::Paces { period, deadline } = seen {
+        if let Seen::Setting(Setting::RoundTiming { period, deadline }) = seen {
             self.0.insert(subject.node, Server { interval: period.min(deadline), ..Server::default() });
         }
         let Some(server) = self.0.get_mut(&subject.node) else { return Ok(()) };
 
         match seen {
-            Seen::OpensRepeat(round) => server.newest = round,
-            Seen::Fact(Fact::HeaderSigned { round, .. }) if *round > server.newest && !subject.liar => {
+            Seen::Internal(Internal::OpensRepeat(round)) => server.newest = round,
+            Seen::Fact(Fact::HeaderSigned { round, .. })
+                if *round > server.newest && !subject.is_byzantine =>
+            {
                 server.newest = *round;
                 server.times.retain(|at| cluster.clock_wrong_until(subject.node) < Some(*at));
                 server.times.push_back(now);

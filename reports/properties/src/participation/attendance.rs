@@ -20,7 +20,7 @@ use zipnet_link::config::Part;
 
 use super::delays::{Delays, HOPS};
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Request, Seen, Setting, Subject};
 
 /// Compares the participants of each first round with the clients that must be in it.
 #[derive(Debug, Default)]
@@ -85,9 +85,11 @@ impl Attendance {
     ) -> Result<(), String> {
         let is_calm = now >= self.calm_from && !cluster.has_faulty_server_or_aggregator();
         match seen {
-            Seen::Network { latency, .. } => self.round_trip_max = latency * (u32::from(HOPS) + 1),
-            Seen::Delayed(delay) => self.delayed(now, subject, delay),
-            Seen::Configured(config) => {
+            Seen::Setting(Setting::Network { latency, .. }) => {
+                self.round_trip_max = latency * (u32::from(HOPS) + 1)
+            }
+            Seen::Internal(Internal::Delayed(delay)) => self.delayed(now, subject, delay),
+            Seen::Setting(Setting::Config(config)) => {
                 if let Part::Aggregator(part) = &config.part {
                     let deadline = part.fold_deadline.unwrap_or(zipnet_core::aggregator::FOLD_DEADLINE_MIN);
                     self.fold_deadline = self.fold_deadline.into_iter().chain([deadline]).min();
@@ -108,7 +110,9 @@ impl Attendance {
                     }
                 }
             }
-            Seen::Mixed(mixed @ Mixed { what: Mixture::Partial { .. }, .. }) if cluster.is_benign() => {
+            Seen::Internal(Internal::Mixed(mixed @ Mixed { what: Mixture::Partial { .. }, .. }))
+                if cluster.is_benign() =>
+            {
                 return self.unmasked(now, mixed);
             }
             _ if subject.role == Role::Client => {
@@ -146,13 +150,13 @@ impl Attendance {
             _ if seen.is_fault_change() => true,
             Seen::Killed
             | Seen::Exited { .. }
-            | Seen::AllowsClients(_)
-            | Seen::Refuses
+            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Request(Request::Refuse)
             | Seen::Step(Step::Took { input: Input::Server(server::Input::Refuse { .. }), .. })
             | Seen::Fact(Fact::Departing | Fact::Challenged { .. }) => true,
             // A long stall can bring a key to its maximum age.
             Seen::Started(_)
-            | Seen::Admits { .. }
+            | Seen::Setting(Setting::Manifest { .. })
             | Seen::Fact(Fact::AggregatorRegistered { .. } | Fact::Stalled { .. } | Fact::GoesOn) => {
                 self.has_rounds
             }
@@ -168,8 +172,10 @@ impl Attendance {
                 client.excuse();
                 (client.stage, client.name) = (Stage::Started, subject.name.clone());
             }
-            Seen::Drawn(key) if client.stage == Stage::Started => client.stage = Stage::Joining(*key),
-            Seen::Mixed(Mixed { header, .. }) if client.stage != Stage::Down => {
+            Seen::Internal(Internal::Drawn(key)) if client.stage == Stage::Started => {
+                client.stage = Stage::Joining(*key)
+            }
+            Seen::Internal(Internal::Mixed(Mixed { header, .. })) if client.stage != Stage::Down => {
                 client.stage = Stage::Joined;
                 if is_calm && now >= client.calm_from && header.repeat.is_none() {
                     client.due = Some((header.log, header.clients.version, header.round));
@@ -236,15 +242,16 @@ mod tests {
 
     use super::super::Participation;
     use super::*;
+    use crate::observation::Fault;
     use crate::sample::{Judge, bundle, configured, header, peer, started};
 
     /// The property after two clients have taken part in round 1.
     fn judge() -> Judge<Participation> {
         let mut judge = Judge::new(Participation::default());
-        judge.see("aggregator-1", Seen::Configured(&configured(Role::Aggregator))).unwrap();
+        judge.see("aggregator-1", Seen::Setting(Setting::Config(&configured(Role::Aggregator)))).unwrap();
         for client in ["client-1", "client-2"] {
             judge.see(client, started()).unwrap();
-            judge.see(client, Seen::Drawn(&PublicKey([1; 32]))).unwrap();
+            judge.see(client, Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).unwrap();
             judge.envelope(client, 1, None).unwrap();
         }
         judge.partial("server-1", 1, &["client-1", "client-2"]).unwrap();
@@ -273,25 +280,31 @@ mod tests {
     #[test]
     fn only_what_affects_a_client_excuses_a_missed_round() {
         let declines = |reason| Fact::HeaderUntrusted { round: Round(2), reason };
-        assert!(is_noticed("client-1", Seen::Drawn(&PublicKey([2; 32]))));
+        assert!(is_noticed("client-1", Seen::Internal(Internal::Drawn(&PublicKey([2; 32])))));
         assert!(is_noticed("client-1", Seen::Fact(&declines(Refused::NotInRegistry))));
         assert!(is_noticed("client-1", Seen::Fact(&declines(Refused::RefusedClient))));
         assert!(!is_noticed("client-1", Seen::Fact(&declines(Refused::PinMissing))));
-        for fault in [Seen::Killed, Seen::Hindered { over: false }] {
+        for fault in [Seen::Killed, Seen::Fault(Fault::Changed { over: false })] {
             assert!(is_noticed("client-2", fault));
             assert!(!is_noticed("client-1", fault) && !is_noticed("aggregator-1", fault));
         }
         let second = Duration::from_secs(1);
-        assert!(!is_noticed("server-1", Seen::Network { latency: second, delay_max: second }));
+        assert!(!is_noticed(
+            "server-1",
+            Seen::Setting(Setting::Network { latency: second, delay_max: second })
+        ));
     }
 
     #[test]
     fn only_a_long_delay_on_its_path_excuses_a_client() {
         let (short, long) = (Duration::from_millis(100), Duration::from_secs(9));
-        assert!(is_noticed("server-1", Seen::Network { latency: short, delay_max: long }));
-        assert!(is_noticed("client-2", Seen::Delayed(long)));
+        assert!(is_noticed("server-1", Seen::Setting(Setting::Network { latency: short, delay_max: long })));
+        assert!(is_noticed("client-2", Seen::Internal(Internal::Delayed(long))));
         for node in ["client-1", "aggregator-1"] {
-            assert!(is_noticed(node, Seen::Delayed(short)) && !is_noticed(node, Seen::Delayed(long)));
+            assert!(
+                is_noticed(node, Seen::Internal(Internal::Delayed(short)))
+                    && !is_noticed(node, Seen::Internal(Internal::Delayed(long)))
+            );
         }
     }
 
@@ -299,7 +312,7 @@ mod tests {
     fn a_restarted_client_is_due_once_it_is_registered_although_it_has_missed_a_repeat() {
         let (mut judge, bundle, mut registry) = (judge(), bundle("client-1"), ClientRegistry::new());
         judge.see("client-1", started()).unwrap();
-        judge.see("client-1", Seen::Drawn(&bundle.round_key)).unwrap();
+        judge.see("client-1", Seen::Internal(Internal::Drawn(&bundle.round_key))).unwrap();
         registry.apply(&[bundle], &[], Counter(1));
         judge.see("aggregator-1", Seen::Step(Step::Serves(Some(header(1, 1).log), Some(&registry)))).unwrap();
         judge.fact("aggregator-1", Fact::RepeatMissed { client: peer("client-1"), round: Round(1) }).unwrap();

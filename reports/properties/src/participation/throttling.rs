@@ -17,7 +17,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Seen, Setting, Subject};
 
 #[derive(Debug, Default)]
 pub(super) struct Throttling {
@@ -78,14 +78,16 @@ impl Throttling {
         cluster: &Cluster,
     ) -> Result<(), String> {
         match seen {
-            Seen::Configured(config) => self.lacks_tcp |= !config.uses_tcp,
+            Seen::Setting(Setting::Config(config)) => self.lacks_tcp |= !config.uses_tcp,
             Seen::Started(start) if start.is_opaque => self.lacks_tcp = true,
-            Seen::Record(record) => self.record_bytes = record.broadcast.len() as u64,
-            Seen::OpensRepeat(round) => self.repeat = Some(round),
+            Seen::Internal(Internal::Record(record)) => self.record_bytes = record.broadcast.len() as u64,
+            Seen::Internal(Internal::OpensRepeat(round)) => self.repeat = Some(round),
             Seen::Fact(Fact::RoundOpened { log, round, .. }) => {
                 return self.opened(now, (*log, *round), cluster);
             }
-            Seen::Mixed(Mixed { what: Mixture::Partial { .. }, header, pads, .. }) => {
+            Seen::Internal(Internal::Mixed(Mixed {
+                what: Mixture::Partial { .. }, header, pads, ..
+            })) => {
                 if let Some(open) = self.open.as_mut().filter(|open| open.id == (header.log, header.round)) {
                     open.participants = pads.iter().map(|(client, _)| *client).collect();
                 }
@@ -105,7 +107,9 @@ impl Throttling {
     fn follow(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) {
         let client = self.clients.entry(subject.peer).or_default();
         match seen {
-            Seen::RouteThrottled { bandwidth, has_full_records } if !cluster.is_faulty(subject.node) => {
+            Seen::Fault(Fault::RouteThrottled { bandwidth, has_full_records })
+                if !cluster.is_faulty(subject.node) =>
+            {
                 let bytes = if has_full_records { self.record_bytes * grace::THROTTLED_RECORDS } else { 0 };
                 let informed_at = now.after(Duration::from_millis(bytes * 1_000 / bandwidth));
                 client.may_wait_until =
@@ -206,8 +210,8 @@ const fn is_disturbance(seen: Seen<'_>) -> bool {
             Seen::Started(_)
                 | Seen::Killed
                 | Seen::Exited { .. }
-                | Seen::AllowsClients(_)
-                | Seen::Admits { .. }
+                | Seen::Setting(Setting::AllowedClients(_))
+                | Seen::Setting(Setting::Manifest { .. })
                 | Seen::Step(Step::Took { input: Input::Server(server::Input::Refuse { .. }), .. })
                 | Seen::Fact(Fact::Departing | Fact::EvidenceRejected { .. })
         )
@@ -222,14 +226,16 @@ mod tests {
     use super::*;
     use crate::sample::{Judge, opened, peer, record, started};
 
-    const THROTTLE: [Seen<'_>; 2] =
-        [Seen::RouteThrottled { bandwidth: 1_024, has_full_records: false }, Seen::Hindered { over: false }];
+    const THROTTLE: [Seen<'_>; 2] = [
+        Seen::Fault(Fault::RouteThrottled { bandwidth: 1_024, has_full_records: false }),
+        Seen::Fault(Fault::Changed { over: false }),
+    ];
 
     /// The first round, of 3 s each, whose opening shows a violation. client-1 was in round 1, and then gets a throttle
     /// between the observations `before` and `after`.
     fn noticed(before: &[Seen<'_>], after: &[(&str, Seen<'_>)], do_rounds_finish: bool) -> Option<u64> {
         let mut judge = Judge::new(Participation::default());
-        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).unwrap();
+        judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).unwrap();
         for seen in before.iter().chain(&THROTTLE) {
             judge.see("client-1", *seen).unwrap();
         }
@@ -280,7 +286,7 @@ mod tests {
     fn a_restart_does_not_end_the_count() {
         assert_eq!(noticed(&[], &[("client-1", Seen::Killed)], true), None);
         let mut judge = Judge::new(Participation::default());
-        judge.see("server-1", Seen::Drawn(&PublicKey([1; 32]))).unwrap();
+        judge.see("server-1", Seen::Internal(Internal::Drawn(&PublicKey([1; 32])))).unwrap();
         for seen in THROTTLE.into_iter().chain([Seen::Killed, started()]) {
             judge.see("client-1", seen).unwrap();
         }
@@ -290,7 +296,7 @@ mod tests {
     #[test]
     fn a_second_fault_on_its_path_excuses_a_client() {
         for node in ["client-1", "aggregator-1"] {
-            assert_eq!(noticed(&[], &[(node, Seen::Hindered { over: false })], true), None);
+            assert_eq!(noticed(&[], &[(node, Seen::Fault(Fault::Changed { over: false }))], true), None);
         }
     }
 

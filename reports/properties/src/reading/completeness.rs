@@ -18,7 +18,7 @@ use self::gaps::Gaps;
 use super::nodes::SERVER_KEEPS;
 use super::{Held, Read};
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Seen, Setting, Subject};
 
 mod gaps;
 
@@ -145,13 +145,13 @@ impl Completeness {
                     Role::Client => Duty::Client,
                 };
             }
-            Seen::Configured(config) => match &config.part {
+            Seen::Setting(Setting::Config(config)) => match &config.part {
                 Part::Server(part) => node.duty = Duty::Server(part.aggregators().collect()),
                 Part::Aggregator(part) if !part.relay_of.is_empty() => node.duty = Duty::Relay,
                 Part::Aggregator(part) if part.history.is_some() => node.duty = Duty::History,
                 _ => {}
             },
-            Seen::DiskLost => {
+            Seen::Fault(Fault::DiskLost) => {
                 node.owed.clear();
                 node.delivered.clear();
                 node.provisional.clear();

@@ -9,7 +9,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Internal, Request, Seen, Subject};
 
 /// How many of the newest records a server keeps.
 pub(super) const SERVER_KEEPS: usize = 8;
@@ -50,8 +50,12 @@ impl Nodes {
             Seen::Started(_) | Seen::Killed | Seen::Exited { .. } if subject.role != Role::Client => {
                 self.disturbed = now;
             }
-            Seen::Declared(_) | Seen::Fact(Fact::StatementAccepted { .. }) => self.disturbed = now,
-            Seen::Record(record) => self.vector_bytes = self.vector_bytes.max(record.broadcast.len()),
+            Seen::Request(Request::Statement(_)) | Seen::Fact(Fact::StatementAccepted { .. }) => {
+                self.disturbed = now
+            }
+            Seen::Internal(Internal::Record(record)) => {
+                self.vector_bytes = self.vector_bytes.max(record.broadcast.len())
+            }
             Seen::Fact(Fact::RoundOpened { log, aggregator, .. }) => {
                 let known = &mut self.logs.entry(*log).or_default().aggregator;
                 if core::mem::replace(known, *aggregator) != *aggregator {

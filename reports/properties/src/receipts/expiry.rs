@@ -12,7 +12,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 
 use crate::cluster::{Cluster, grace};
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Request, Seen, Subject};
 
 /// A client must notice a suspension of this length.
 const NOTICEABLE: Duration = Duration::from_secs(1);
@@ -83,19 +83,19 @@ impl Expiries {
                 self.messages.retain(|(owner, _), _| *owner != node);
                 self.paused_at.remove(&node);
             }
-            Seen::Submits { request, within } => {
+            Seen::Request(Request::Submit { request, within }) => {
                 self.messages.insert((node, request), Message { within, ..Message::default() });
             }
-            Seen::Expires(request) => {
+            Seen::Request(Request::Withdraw(request)) => {
                 self.messages.entry((node, request)).and_modify(|message| message.withdrawn = Some(now));
             }
-            Seen::Wakes { slept } => {
+            Seen::Fault(Fault::Suspended { slept }) => {
                 for message in self.accepted_by(node) {
                     message.has_slept |= slept >= NOTICEABLE;
                     message.may_have_slept = true;
                 }
             }
-            Seen::ClocksStood { slept } => {
+            Seen::Fault(Fault::ClocksStood { slept }) => {
                 let is_noticeable = slept > LATENESS_MAX + WALL_TICK;
                 for message in self.accepted_by(node) {
                     message.has_slept |= is_noticeable;
@@ -103,14 +103,14 @@ impl Expiries {
                     message.late_max += if is_noticeable { WALL_TICK } else { slept };
                 }
             }
-            Seen::WallClockJumps(jump) => {
+            Seen::Fault(Fault::WallClockJumps(jump)) => {
                 for message in self.accepted_by(node) {
                     message.add_gap(jump);
                     message.early_max += jump + WALL_TICK;
                 }
             }
-            Seen::Paused { over: false } => _ = self.paused_at.insert(node, now),
-            Seen::Paused { over: true } => {
+            Seen::Fault(Fault::Paused { over: false }) => _ = self.paused_at.insert(node, now),
+            Seen::Fault(Fault::Paused { over: true }) => {
                 let frozen = now.since(self.paused_at.remove(&node).unwrap_or(now));
                 for message in self.accepted_by(node) {
                     message.add_gap(frozen);
@@ -216,6 +216,7 @@ mod tests {
 
     use super::super::Receipts;
     use super::*;
+    use crate::observation::Internal;
     use crate::sample::{Judge, header_digest};
 
     const REQUEST: RequestId = RequestId(1);
@@ -223,12 +224,13 @@ mod tests {
 
     #[test]
     fn an_expired_message_is_not_sealed() {
-        let (wakes, resumes) = (Seen::Wakes { slept: NOTICEABLE }, Seen::Paused { over: true });
+        let (wakes, resumes) =
+            (Seen::Fault(Fault::Suspended { slept: NOTICEABLE }), Seen::Fault(Fault::Paused { over: true }));
         for (event, wait, has_expired) in [
             (resumes, NOTICEABLE, false),
             (wakes, NOTICEABLE, true),
             (resumes, 2 * MINUTE, true),
-            (Seen::Expires(REQUEST), NOTICEABLE, true),
+            (Seen::Request(Request::Withdraw(REQUEST)), NOTICEABLE, true),
         ] {
             let mut judge = accepted();
             judge.see("client-1", event).unwrap();
@@ -244,7 +246,7 @@ mod tests {
         for (slept, has_expired) in [(MINUTE / 12, false), (MINUTE / 4, true)] {
             let mut judge = accepted();
             judge.pass(slept);
-            judge.see("client-1", Seen::ClocksStood { slept }).unwrap();
+            judge.see("client-1", Seen::Fault(Fault::ClocksStood { slept })).unwrap();
             assert_eq!(seal(&mut judge).is_err(), has_expired, "{slept:?}");
         }
     }
@@ -264,8 +266,8 @@ mod tests {
     fn a_withdrawal_is_due_once_the_client_has_accepted_the_message() {
         for (wait, holds) in [(Duration::ZERO, true), (NOTICEABLE, false)] {
             let mut judge = Judge::new(Receipts::default());
-            judge.see("client-1", Seen::Submits { request: REQUEST, within: None }).unwrap();
-            judge.see("client-1", Seen::Expires(REQUEST)).unwrap();
+            judge.see("client-1", Seen::Request(Request::Submit { request: REQUEST, within: None })).unwrap();
+            judge.see("client-1", Seen::Request(Request::Withdraw(REQUEST))).unwrap();
             judge.pass(MINUTE);
 
             let publish = client::Input::Publish { request: REQUEST, payload: Vec::new() };
@@ -278,7 +280,9 @@ mod tests {
 
     fn accepted() -> Judge<Receipts> {
         let mut judge = Judge::new(Receipts::default());
-        judge.see("client-1", Seen::Submits { request: REQUEST, within: Some(MINUTE) }).unwrap();
+        judge
+            .see("client-1", Seen::Request(Request::Submit { request: REQUEST, within: Some(MINUTE) }))
+            .unwrap();
         let publish = client::Input::Publish { request: REQUEST, payload: Vec::new() };
         judge.step("client-1", publish, &Outbox::new()).unwrap();
         judge
@@ -286,6 +290,9 @@ mod tests {
 
     fn seal(judge: &mut Judge<Receipts>) -> Result<(), String> {
         judge.envelope("client-1", 1, Some(&[5; 240]))?;
-        judge.see("client-1", Seen::Sealed { request: REQUEST, header: header_digest(1, 1) })
+        judge.see(
+            "client-1",
+            Seen::Internal(Internal::Sealed { request: REQUEST, header: header_digest(1, 1) }),
+        )
     }
 }

@@ -13,7 +13,7 @@ use zipnet_link::config::{Config, Part};
 
 use super::progress::Progress;
 use crate::gauges::noise::Noise;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Fault, Internal, Request, Seen, Subject};
 
 #[derive(Debug)]
 pub(super) struct Process {
@@ -153,7 +153,7 @@ impl Process {
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) {
         match seen {
             _ if seen.is_fault_change() => self.was_hindered = true,
-            Seen::WallClockJumps(_) => self.clock_jumped_at = Some(now),
+            Seen::Fault(Fault::WallClockJumps(_)) => self.clock_jumped_at = Some(now),
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)
             }
@@ -163,8 +163,10 @@ impl Process {
             }
             // The state changes at once, but the server logs the snapshot only when it is on disk.
             Seen::Step(Step::Installed(..)) => self.applied = Applied::default(),
-            Seen::OpensRepeat(_) => self.applied.opens_repeat = true,
-            Seen::Approves(aggregator) => (self.approved, self.reported_at) = (Some(aggregator), now),
+            Seen::Internal(Internal::OpensRepeat(_)) => self.applied.opens_repeat = true,
+            Seen::Request(Request::Approve(aggregator)) => {
+                (self.approved, self.reported_at) = (Some(aggregator), now)
+            }
             _ => {}
         }
         let Some(fact) = seen.fact() else { return };

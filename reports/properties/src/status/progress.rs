@@ -7,7 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, Part};
 
-use crate::observation::Seen;
+use crate::observation::{Fault, Seen};
 
 /// How long a node waits at least if it does not know the round period: the default period and deadline.
 pub(super) const PATIENCE_MIN: Duration = Duration::from_secs(18);
@@ -84,7 +84,9 @@ impl Progress {
 
     pub(super) fn see(&mut self, now: Time, seen: Seen<'_>) -> Result<(), String> {
         match (seen, &mut self.source) {
-            (Seen::Paused { over }, _) => self.timely_since = if over { now } else { Time::NEVER },
+            (Seen::Fault(Fault::Paused { over }), _) => {
+                self.timely_since = if over { now } else { Time::NEVER }
+            }
             (Seen::Fact(Fact::Up { .. }), _) => self.since = now,
             (Seen::Fact(Fact::RoundFinalized { end } | Fact::RoundApplied { end }), Source::Log) => {
                 self.advance(now, end.round, end.participants);

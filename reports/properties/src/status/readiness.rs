@@ -14,7 +14,7 @@ use super::progress::{PATIENCE_MAX, PATIENCE_MIN, SLACK};
 use super::standing::Envelope;
 use super::{Reading, matters};
 use crate::cluster::Cluster;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Seen, Setting, Subject};
 
 /// The time that the manual gives a round, on a node that does not know the servers' deadline.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(15);
@@ -68,7 +68,7 @@ impl FinishedRounds {
         {
             self.announced_at = Some(now);
         }
-        if let Seen::Configured(config) = seen
+        if let Seen::Setting(Setting::Config(config)) = seen
             && let Part::Server(part) = &config.part
         {
             self.periods.insert(part.round_period);

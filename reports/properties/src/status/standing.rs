@@ -15,7 +15,7 @@ use zipnet_link::status::Standing;
 use super::{Reading, matters};
 use crate::cluster::grace;
 use crate::lite_set::LiteSet;
-use crate::observation::{Seen, Subject};
+use crate::observation::{Answer, Fault, Internal, Request, Seen, Setting, Subject};
 
 /// For how many rounds the participants are remembered.
 const ROUNDS_KEPT: usize = 128;
@@ -78,7 +78,7 @@ impl Truth {
 
     pub(super) fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>) {
         match seen {
-            Seen::Configured(config) => {
+            Seen::Setting(Setting::Config(config)) => {
                 self.settings.insert((config.universe, config.instance.id(), config.build.params));
                 self.homes.entry(subject.peer).or_default().insert(subject.node);
                 self.envelopes.remove(&subject.node);
@@ -90,16 +90,18 @@ impl Truth {
                 self.change(now);
             }
             _ if seen.is_fault_change() => self.change(now),
-            Seen::Approves(_) | Seen::Step(Step::Allows(_)) => self.change(now),
+            Seen::Request(Request::Approve(_)) | Seen::Step(Step::Allows(_)) => self.change(now),
             Seen::Fact(Fact::ClientBarred { .. }) if self.barred.insert(subject.peer) => {
                 self.changed_at = now
             }
-            Seen::Status(view) if subject.role == Role::Server => {
+            Seen::Answer(Answer::Status(view)) if subject.role == Role::Server => {
                 let is_working =
                     view.leader.is_some() && view.aggregator.is_some_and(|it| view.linked.contains(&it));
                 self.floors.insert(subject.node, is_working.then_some(view.own_floor));
             }
-            Seen::Mixed(Mixed { header, pads, what: Mixture::Partial { .. }, .. }) => {
+            Seen::Internal(Internal::Mixed(Mixed {
+                header, pads, what: Mixture::Partial { .. }, ..
+            })) => {
                 let clients = || pads.iter().map(|(client, _)| *client).collect();
                 self.participants.entry((header.round, header.log)).or_insert_with(clients);
                 if self.participants.len() > ROUNDS_KEPT {
@@ -107,9 +109,11 @@ impl Truth {
                         .retain(|(round, log), _| *log == header.log && round.0 + 64 > header.round.0);
                 }
             }
-            Seen::Mixed(mixed) if mixed.header.repeat.is_some() => _ = self.repeating.insert(subject.node),
-            Seen::Mixed(_) => _ = self.repeating.remove(&subject.node),
-            Seen::ForgesRecord(digest) => _ = self.forged.insert(digest),
+            Seen::Internal(Internal::Mixed(mixed)) if mixed.header.repeat.is_some() => {
+                _ = self.repeating.insert(subject.node)
+            }
+            Seen::Internal(Internal::Mixed(_)) => _ = self.repeating.remove(&subject.node),
+            Seen::Fault(Fault::ForgesRecord(digest)) => _ = self.forged.insert(digest),
             Seen::Fact(Fact::Sealed { log, round, .. }) => {
                 self.envelopes.entry(subject.node).or_default().push(Envelope {
                     round: (*round, *log),
@@ -222,13 +226,13 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::StatusChecker;
+    use super::super::Statuses;
     use super::*;
     use crate::sample::{Judge, first_header, repeat_header, subject};
 
     #[test]
     fn a_client_that_a_series_lacks_has_missed_it_once() {
-        let mut judge = Judge::new(StatusChecker::default());
+        let mut judge = Judge::new(Statuses::default());
         let client = subject("client-1");
 
         for header in [first_header(1), repeat_header(2, 1, 99), first_header(3)] {

@@ -6,26 +6,27 @@ use zipnet_link::config::{Build, Config};
 use zipnet_link::status::{Attendance, Relaying};
 
 use super::*;
+use crate::observation::{Answer, Fault, Request, Setting};
 use crate::sample::{Judge, opened, peer, record, sealed, subject};
 
 const SECOND: Duration = Duration::from_secs(1);
 const RELAY: &str = "aggregator-relay";
 
-fn start(judge: &mut Judge<StatusChecker>, name: &str) {
+fn start(judge: &mut Judge<Statuses>, name: &str) {
     let (Subject { peer: me, role, .. }, secret) = (subject(name), "00112233".repeat(8));
     let mut env =
         BTreeMap::from([(INSTANCE.to_owned(), "acme".to_owned()), (SECRET.to_owned(), secret.clone())]);
     env.extend((role == Role::Server).then_some((COMMITTEE_SECRET.to_owned(), secret)));
     env.extend((name == RELAY).then(|| (RELAY_OF.to_owned(), format!("{}@host:1", peer("aggregator")))));
     let (config, _) = Config::from_env(role, &env, Build::CURRENT).unwrap();
-    judge.see(name, Seen::Configured(&config)).unwrap();
+    judge.see(name, Seen::Setting(Setting::Config(&config))).unwrap();
     let (network, instance) = (String::new(), String::new());
     judge.fact(name, Fact::Up { network, instance, peer: me, address: None, role }).unwrap();
 }
 
 /// A node that is up, and linked with these nodes.
-fn started(name: &str, links: &[&str]) -> (Judge<StatusChecker>, View) {
-    let (Subject { peer: me, role, .. }, mut judge) = (subject(name), Judge::new(StatusChecker::default()));
+fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
+    let (Subject { peer: me, role, .. }, mut judge) = (subject(name), Judge::new(Statuses::default()));
     start(&mut judge, name);
     for other in links {
         judge.fact(name, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
@@ -53,7 +54,7 @@ fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
         }
 
         let view = View { with_server_list: [peer("server-2")].into(), ..view };
-        assert_eq!(judge.see("server-1", Seen::Status(&view)).is_ok(), holds);
+        assert_eq!(judge.see("server-1", Seen::Answer(Answer::Status(&view))).is_ok(), holds);
     }
 }
 
@@ -64,9 +65,12 @@ fn a_cause_must_apply() {
     judge.pass(SECOND);
     let servers = [(view.me, ServerState::Registered)].into();
     let view = View { voters: [view.me].into(), uptime: 3 * SECOND, servers, first_voters: 1, ..view };
-    judge.see("server-1", Seen::Status(&view)).unwrap();
+    judge.see("server-1", Seen::Answer(Answer::Status(&view))).unwrap();
     let unlisted = View { unlisted_clients: Some(3), ..view };
-    assert_violates(judge.see("server-1", Seen::Status(&unlisted)), "the cause unlisted-clients");
+    assert_violates(
+        judge.see("server-1", Seen::Answer(Answer::Status(&unlisted))),
+        "the cause unlisted-clients",
+    );
 }
 
 #[test]
@@ -90,8 +94,11 @@ fn a_logged_stall_has_the_cause_that_the_links_show() {
 fn a_note_follows_the_settings() {
     let (mut judge, view) = started("client-1", &["aggregator"]);
     let view = View { aggregator: Some(peer("aggregator")), ..view };
-    judge.see("client-1", Seen::Status(&view)).unwrap();
-    assert_violates(judge.see("client-1", Seen::Status(&View { is_test: true, ..view })), "test-mode");
+    judge.see("client-1", Seen::Answer(Answer::Status(&view))).unwrap();
+    assert_violates(
+        judge.see("client-1", Seen::Answer(Answer::Status(&View { is_test: true, ..view }))),
+        "test-mode",
+    );
 }
 
 #[test]
@@ -121,14 +128,14 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
 
 /// Checks the readiness of a node that claims to be ready this long after the start of the run.
 fn claims_readiness(
-    judge: &mut Judge<StatusChecker>,
+    judge: &mut Judge<Statuses>,
     name: &str,
     view: &View,
     seconds: u32,
 ) -> Result<(), String> {
     let now = Time::default().after(seconds * SECOND);
     let all = &mut judge.property;
-    all.finished.see(now, &subject(name), Seen::Status(view), &judge.cluster);
+    all.finished.see(now, &subject(name), Seen::Answer(Answer::Status(view)), &judge.cluster);
 
     let node = subject(name).node;
     let status = &Status { ready: true, ..Status::default() };
@@ -168,8 +175,10 @@ fn an_old_record_does_not_make_a_relay_ready() {
 
 #[test]
 fn no_fault_excuses_readiness_without_a_recent_round() {
-    let slept = Seen::ClocksStood { slept: 60 * SECOND };
-    for fault in [Seen::Hindered { over: false }, Seen::Drifts { over: false }, slept] {
+    let slept = Seen::Fault(Fault::ClocksStood { slept: 60 * SECOND });
+    for fault in
+        [Seen::Fault(Fault::Changed { over: false }), Seen::Fault(Fault::Drifts { over: false }), slept]
+    {
         let (mut judge, view) = started(RELAY, &["aggregator"]);
         judge.fact("server-1", record(1, Digest::default()).finalized()).unwrap();
         judge.pass(60 * SECOND);
@@ -183,11 +192,11 @@ fn a_note_is_not_judged_while_disturbances_overlap() {
     let (mut judge, view) = started("client-1", &["aggregator"]);
     let view = View { aggregator: Some(peer("aggregator")), is_test: true, ..view };
     judge.see("server-1", Seen::Killed).unwrap();
-    assert_violates(judge.see("client-1", Seen::Status(&view)), "test-mode");
+    assert_violates(judge.see("client-1", Seen::Answer(Answer::Status(&view))), "test-mode");
 
     judge.pass(2 * SECOND);
     judge.see("server-2", Seen::Killed).unwrap();
-    judge.see("client-1", Seen::Status(&view)).unwrap();
+    judge.see("client-1", Seen::Answer(Answer::Status(&view))).unwrap();
 }
 
 #[test]
@@ -197,20 +206,23 @@ fn a_stall_is_logged_neither_early_nor_late() {
 
     let (mut judge, _) = started("server-1", &[]);
     judge.pass(20 * SECOND);
-    judge.see("server-2", Seen::HandsOver).unwrap();
+    judge.see("server-2", Seen::Request(Request::TransferLeadership)).unwrap();
     judge.pass(15 * SECOND);
-    assert_violates(judge.see("server-2", Seen::HandsOver), "server-1 has logged no stall");
-    judge.see("server-1", Seen::Paused { over: false }).unwrap();
+    assert_violates(
+        judge.see("server-2", Seen::Request(Request::TransferLeadership)),
+        "server-1 has logged no stall",
+    );
+    judge.see("server-1", Seen::Fault(Fault::Paused { over: false })).unwrap();
     judge.pass(SECOND);
-    judge.see("server-2", Seen::HandsOver).expect("a frozen process logs nothing");
+    judge.see("server-2", Seen::Request(Request::TransferLeadership)).expect("a frozen process logs nothing");
 }
 
 #[test]
 fn a_drifting_clock_excuses_an_early_stall_of_the_next_process_until_it_ends() {
     for over in [false, true] {
         let (mut judge, _) = started("server-1", &[]);
-        judge.see("server-1", Seen::Drifts { over: false }).unwrap();
-        judge.see("server-1", Seen::Drifts { over }).unwrap();
+        judge.see("server-1", Seen::Fault(Fault::Drifts { over: false })).unwrap();
+        judge.see("server-1", Seen::Fault(Fault::Drifts { over })).unwrap();
         start(&mut judge, "server-1");
         assert_eq!(judge.fact("server-1", stalled("no-rounds")).is_err(), over);
     }
@@ -218,16 +230,16 @@ fn a_drifting_clock_excuses_an_early_stall_of_the_next_process_until_it_ends() {
 
 #[test]
 fn a_drifting_clock_does_not_excuse_another_machine_with_the_same_identity() {
-    let mut judge = Judge::new(StatusChecker::default());
+    let mut judge = Judge::new(Statuses::default());
     let twin = Subject { peer: peer("server-1"), ..subject("server-2") };
-    judge.see_at(&twin, Seen::Drifts { over: false }).unwrap();
+    judge.see_at(&twin, Seen::Fault(Fault::Drifts { over: false })).unwrap();
     start(&mut judge, "server-1");
     assert_violates(judge.fact("server-1", stalled("no-rounds")), "logs a stall");
 }
 
 /// A simulation in which `aggregator` has the newest round.
-fn open_round(judge: &mut Judge<StatusChecker>) {
-    judge.see("server-1", Seen::Paces { period: SECOND, deadline: SECOND }).unwrap();
+fn open_round(judge: &mut Judge<Statuses>) {
+    judge.see("server-1", Seen::Setting(Setting::RoundTiming { period: SECOND, deadline: SECOND })).unwrap();
     judge.fact("server-1", opened(1, 1)).unwrap();
 }
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Html, html};
+use zipnet_reports_format::words::shortened;
+use zipnet_reports_format::{Failure, RunResult, ScenarioResult};
 
 use super::failures::found;
 use super::{NOTHING_LEFT_BEHIND, Report, label};
 use crate::render::cluster::Alike;
-use crate::words::shortened;
-use crate::{Failure, RunResult, ScenarioResult};
 
 /// The most failures of one scenario that are shown in full.
 const FULL_MAX: usize = 5;

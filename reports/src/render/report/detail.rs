@@ -1,9 +1,9 @@
 //! Renders the detail of a failure, which is text for a terminal. Its table becomes one that fits any width.
 
 use maud::{Html, html};
+use zipnet_reports_format::words::printable;
 
 use super::verbatim;
-use crate::words::printable;
 
 /// How the line above the table of settings begins.
 const HEADING: &str = "what the running nodes use";

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use maud::{Html, html};
+use zipnet_reports_format::Seconds;
+use zipnet_reports_format::words::{shortened, time};
 
-use crate::Seconds;
 use crate::events::{Events, Fate, Message};
 use crate::render::timeline::{self, Span, Track};
-use crate::words::{shortened, time};
 
 // These keep a diagram small, however long and wide the run was.
 const CAUSES_MAX: usize = 36;

@@ -4,10 +4,10 @@ use core::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use maud::{Html, html};
+use zipnet_reports_format::words::{counted, time};
+use zipnet_reports_format::{RunResult, Seconds};
 
 use super::{Report, capitalized};
-use crate::words::{counted, time};
-use crate::{RunResult, Seconds};
 
 /// What has disturbed some runs. The order in which they are added makes no difference.
 #[derive(Debug, Default)]

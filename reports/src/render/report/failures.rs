@@ -1,12 +1,12 @@
 //! The first section of a report: each cluster of failures, with its smallest run.
 
 use maud::{Html, html};
+use zipnet_reports_format::Failure;
+use zipnet_reports_format::words::{counted, one_line, printable};
 
 use super::overview::url;
 use super::{Report, detail, label, verbatim};
-use crate::Failure;
 use crate::render::cluster::{Alike, Cluster, Clusters, Example};
-use crate::words::{counted, one_line, printable};
 
 impl Report {
     pub(super) fn failed(&self) -> Html {
@@ -105,7 +105,7 @@ fn excerpt(failure: &Failure, source: &str) -> Html {
             p { code { (failure.file) ":" (failure.line) } }
             pre {
                 @for (number, line) in lines {
-                    @let line = format!("{number:>4}  {}\n", crate::words::shortened(line, 400));
+                    @let line = format!("{number:>4}  {}\n", zipnet_reports_format::words::shortened(line, 400));
                     @if number == failure.line { mark { (line) } } @else { (line) }
                 }
             }

@@ -1,8 +1,7 @@
 //! The table of what `--mutate` has found in a scenario.
 
 use maud::{Html, html};
-
-use crate::mutation::{MutantOutcome, MutatedStep, Need};
+use zipnet_reports_format::mutation::{MutantOutcome, MutatedStep, Need};
 
 /// Nothing if the scenario was not mutated.
 pub(super) fn mistakes(steps: &[MutatedStep]) -> Html {

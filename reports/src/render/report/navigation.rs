@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use maud::{Html, html};
+use zipnet_reports_format::words::{one_line, shortened, time};
+use zipnet_reports_format::{RunResult, Seconds};
 
 use super::diagram::{class, percent};
 use crate::events::{Event, Events};
 use crate::render::timeline::{self, Track};
-use crate::words::{one_line, shortened, time};
-use crate::{RunResult, Seconds};
 
 /// The most steps in the list, and the most spans on the axis. The last ones are kept.
 const STEPS_MAX: usize = 2_000;

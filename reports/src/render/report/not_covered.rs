@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use maud::{Html, html};
+use zipnet_reports_format::words::{counted_len, markdown};
+use zipnet_reports_format::{Caveat, ScenarioResult};
 
 use super::Report;
-use crate::words::{counted_len, markdown};
-use crate::{Caveat, ScenarioResult};
 
 /// The title of the list.
 pub const NOT_COVERED: &str = "What a pass does not cover";
@@ -119,7 +119,7 @@ impl Report {
     pub fn not_covered(&self) -> Vec<CaveatGroup<'_>> {
         let mut groups = Vec::<CaveatGroup<'_>>::new();
         for scenario in &self.scenarios {
-            for caveat in self.caveats_of(scenario) {
+            for caveat in &scenario.not_covered {
                 let summary = caveat.summary.as_str();
                 let index = groups.iter().position(|group| group.summary == summary).unwrap_or(groups.len());
                 if index == groups.len() {
@@ -132,10 +132,6 @@ impl Report {
         groups.iter_mut().for_each(CaveatGroup::join_subjects_of_the_same_scenarios);
         groups.sort_by_key(|group| group.kind == Caveat::WARNING);
         groups
-    }
-
-    pub(super) fn caveats_of<'a>(&'a self, scenario: &'a ScenarioResult) -> impl Iterator<Item = &'a Caveat> {
-        scenario.not_covered.iter().chain(self.added_warnings.get(&scenario.scenario).into_iter().flatten())
     }
 
     pub(super) fn not_covered_html(&self) -> Html {
@@ -174,8 +170,9 @@ impl Report {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_reports_format::Line;
+
     use super::*;
-    use crate::Line;
 
     #[test]
     fn each_subject_is_listed_once_with_its_scenarios() {

@@ -6,10 +6,11 @@
 use core::fmt::Write as _;
 
 use maud::{Html, html};
+use zipnet_properties as properties;
+use zipnet_reports_format::words::{counted, time};
+use zipnet_reports_format::{ScenarioResult, Verdict};
 
 use super::{Report, class};
-use crate::words::{counted, time};
-use crate::{ScenarioResult, Verdict, properties};
 
 /// The most failed seeds that are listed for a scenario.
 const SEEDS_MAX: usize = 50;

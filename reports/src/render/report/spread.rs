@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use maud::{Html, html};
-
-use crate::words::amount;
-use crate::{RunResult, ScenarioResult};
+use zipnet_reports_format::words::amount;
+use zipnet_reports_format::{RunResult, ScenarioResult};
 
 /// Bars of a histogram.
 const BARS: u64 = 16;

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
+use zipnet_reports_format::{Build, Caveat, ScenarioResult, Verdict};
 
 use super::Report;
-use crate::{Build, Caveat, ScenarioResult, Verdict};
 
 impl Report {
     /// An unsigned statement with the predicate `test-result` about the builds that made the runs. It is `PASSED` only
@@ -42,7 +42,7 @@ impl Report {
                 "properties_without_case": scope.unchecked.without_case,
                 "not_controlled": scenario.not_controlled,
                 "without_effect": Vec::from_iter(scenario.without_effect.iter().map(ToString::to_string)),
-                "not_covered": Vec::from_iter(self.caveats_of(scenario)),
+                "not_covered": scenario.not_covered,
             });
             if !scope.unchecked.previous_unjudged.is_empty() {
                 annotations["previous_release"] = json!({
@@ -75,7 +75,7 @@ impl Report {
         // Nearly every scenario has a property without a case, such as those about attestation.
         let is_warned = |scenario: &&ScenarioResult| {
             scenario.outcome == Verdict::Held.name()
-                && self.caveats_of(scenario).any(|caveat| caveat.kind != Caveat::PROPERTY_WITHOUT_CASE)
+                && scenario.not_covered.iter().any(|caveat| caveat.kind != Caveat::PROPERTY_WITHOUT_CASE)
         };
         let warned = self.scenarios.iter().filter(is_warned).map(|scenario| &scenario.scenario);
         let (_, held) = self.outcome();

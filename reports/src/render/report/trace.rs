@@ -1,14 +1,14 @@
 //! The page about one run.
 
 use maud::html;
+use zipnet_reports_format::Seconds;
 use zipnet_reports_format::trace::Trace;
+use zipnet_reports_format::words::{one_line, printable};
 
 use super::diagram::{self, End};
 use super::failures::found;
 use super::{capitalized, class, label, not_modeled, noticed, page, verbatim, viewer};
-use crate::Seconds;
 use crate::events::Events;
-use crate::words::{one_line, printable};
 
 /// A page about one run. It ends with the event at the place `until`, or else with the failure or the last event.
 #[must_use]

@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 
 use maud::{Html, html};
 use serde_json::json;
+use zipnet_reports_format::words::shortened;
+use zipnet_reports_format::{RunResult, Seconds, Verdict};
 
 use super::navigation::Navigation;
 use crate::events::{Events, Focus};
 use crate::render::state::{Changes, States};
-use crate::words::shortened;
-use crate::{RunResult, Seconds, Verdict};
 
 pub(super) const SCRIPT: &str = include_str!("viewer.js");
 

@@ -4,7 +4,7 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::countersign::{Countersignatures, Exchange, Kind};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Digest;
-use zipnet_node::frame::Frame;
+use zipnet_link::connection::frame::Frame;
 
 use super::{FORGED_PERMILLE, Forger};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_node::frame::{Frame, Hello};
+use zipnet_link::connection::frame::{Frame, Hello};
 use zipnet_properties::authenticity::MARK;
 
 type Proof = [u8; 32];

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use clap::{Args, value_parser};
-use zipnet_reports::{Exit, Verdict};
+use zipnet_reports_format::{Exit, Verdict};
 use zipnet_scenarios_format::words::Layout;
 
 use crate::sweep::cores;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 use zipnet_sim_world::util::count;
 
 use crate::live::process::own_path;

@@ -136,7 +136,7 @@ fn color(arguments: &[OsString]) -> ColorChoice {
 #[cfg(test)]
 mod tests {
     use clap::CommandFactory as _;
-    use zipnet_reports::Exit;
+    use zipnet_reports_format::Exit;
 
     use super::*;
     use crate::cli::Cli;

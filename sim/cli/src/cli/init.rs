@@ -5,7 +5,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 
 use crate::embedded;
 use crate::sweep::one::quoted_path;

@@ -4,17 +4,16 @@ use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 
 use super::select::{SelectFlags, select};
 use crate::live::{self, Binaries, Folders};
 use crate::search::flags::defects;
-use crate::sweep;
 use crate::sweep::choice::{Choice, Permille, Seeds, Shard};
 use crate::sweep::memory::Memory;
 use crate::sweep::mutation::DEFAULT_MUTANT_SEEDS;
 use crate::sweep::selection::Selected;
-use crate::sweep::{baselines, cores, one};
+use crate::sweep::{self, baselines, cores, one};
 use crate::ui::streams::{fail, to_stderr};
 use crate::ui::values;
 
@@ -267,7 +266,7 @@ fn shard(text: &str) -> Result<Shard, String> {
 
 fn permille(text: &str) -> Result<Permille, String> {
     let expected = || format!("expected a fraction from 0 to 1 with at most three decimals, found `{text}`");
-    let seconds: zipnet_reports::Seconds = text.parse().ok().ok_or_else(expected)?;
+    let seconds: zipnet_reports_format::Seconds = text.parse().ok().ok_or_else(expected)?;
     match u16::try_from(seconds.millis()) {
         Ok(permille @ 0..=1_000) => Ok(Permille(permille)),
         Ok(_) | Err(_) => Err(expected()),

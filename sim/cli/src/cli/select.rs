@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
-use zipnet_reports::Exit;
-use zipnet_reports::words::{one_line, printable};
+use zipnet_reports_format::Exit;
+use zipnet_reports_format::words::{one_line, printable};
 use zipnet_scenarios_format::words::{Layout, Word as _};
 use zipnet_scenarios_format::{builtin_path, folder};
 use zipnet_sim_simulated::previous::Releases;

@@ -21,8 +21,8 @@ use zipnet_core::wire::message::{Command, Record};
 use zipnet_node::consensus::recording::{self, Recorded, Recording};
 use zipnet_node::consensus::{LOG_FILE, MACHINE_FILE};
 use zipnet_node::integrity;
-use zipnet_reports::Exit;
-use zipnet_reports::broadcast::{Broadcast, Order, Printed};
+use zipnet_reports_format::Exit;
+use zipnet_reports_format::broadcast::{Broadcast, Order, Printed};
 
 use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clap::Args;
 use console::Term;
-use zipnet_reports::Exit;
 use zipnet_reports::events::{Event, Events};
+use zipnet_reports_format::Exit;
 
 use crate::inspect::trace;
 use crate::sweep::process::{self, Fence, Job};

@@ -10,8 +10,9 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 use serde_json::{Map, Value};
 use zipnet_reports::events::{Events, Fate};
-use zipnet_reports::words::printable;
-use zipnet_reports::{Exit, Seconds, report};
+use zipnet_reports::report;
+use zipnet_reports_format::words::printable;
+use zipnet_reports_format::{Exit, Seconds};
 
 use crate::inspect::trace;
 use crate::ui::output;

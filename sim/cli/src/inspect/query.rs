@@ -10,9 +10,9 @@ use regex_lite::{Regex, RegexBuilder};
 use serde_json::json;
 use zipnet_reports::cluster::{Alike, Clusters};
 use zipnet_reports::events::Events;
-use zipnet_reports::trace::Trace;
-use zipnet_reports::words::{counted, counted_len, printable};
-use zipnet_reports::{Exit, Verdict};
+use zipnet_reports_format::trace::Trace;
+use zipnet_reports_format::words::{counted, counted_len, printable};
+use zipnet_reports_format::{Exit, Verdict};
 
 use crate::inspect::export::Exported;
 use crate::inspect::trace;

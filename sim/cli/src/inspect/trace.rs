@@ -6,12 +6,11 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use zipnet_reports::events::Events;
-use zipnet_reports::trace::{Header, Trace};
-use zipnet_reports::{Exit, Failure, Item, RunResult, Unchecked};
+use zipnet_reports_format::trace::{Header, Trace};
+use zipnet_reports_format::{Exit, Failure, Item, RunResult, Unchecked};
 use zipnet_sim_world::util::count;
 
-use crate::sweep::determinism;
-use crate::sweep::determinism::Parting;
+use crate::sweep::determinism::{self, Parting};
 use crate::sweep::report::{describe, gloss};
 use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 use crate::ui::terminal;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use zipnet_core::layout::slot::trimmed;
 use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::{LogId, Round};
-use zipnet_reports::properties::Violation;
+use zipnet_properties::Violation;
 use zipnet_scenarios_format::words::Layout;
 use zipnet_sim_engine::site::Breach;
 

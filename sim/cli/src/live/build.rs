@@ -8,8 +8,8 @@ use std::process::Command;
 
 use serde::Deserialize;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_node::config::parameter_settings;
-use zipnet_reports::Upgraded;
+use zipnet_link::config::parameter_settings;
+use zipnet_reports_format::Upgraded;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::Upgrade;
 
@@ -78,8 +78,8 @@ impl Build {
     }
 
     /// Converts to the node's own type. `None` if no node can have these versions.
-    pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_node::config::Build> {
-        Some(zipnet_node::config::Build {
+    pub(super) fn node(&self, params: RoundParams) -> Option<zipnet_link::config::Build> {
+        Some(zipnet_link::config::Build {
             params,
             wire_version: u8::try_from(self.wire_version).ok()?,
             machine_version: u32::try_from(self.machine_version).ok()?,

@@ -8,7 +8,7 @@ use std::{fs, io};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR};
 use zipnet_input::Replacement;
-use zipnet_node::descriptor::statement_text;
+use zipnet_link::config::descriptor::statement_text;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::NodeId;
 

@@ -8,14 +8,13 @@ use serde::Deserialize;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::{Outcome as Fate, RequestId};
 use zipnet_facts::Fact;
-use zipnet_reports::properties::{Seen, Subject, Violation, Watch};
+use zipnet_properties::{Seen, Setting, Subject, Violation, Watch};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::verbs::FaultDo;
 use zipnet_sim_engine::site::cast::{self, Cast, NodeId, instance_of};
-use zipnet_sim_engine::site::wires;
 use zipnet_sim_engine::site::{
-    Breach, Ended, Heard, Refusal, Site as _, Stop, Submission, Told, named, round_params,
+    Breach, Ended, NodeEvent, NodeReport, Refusal, Site as _, Stop, Submission, named, round_params, wires,
 };
 use zipnet_sim_world::random::Random;
 
@@ -80,7 +79,7 @@ pub(super) struct Machines<'a> {
     pub(super) broadcasts: Broadcasts,
     pub(super) log_leaks: LogLeakCheck,
     /// Events that were collected and not yet passed to the engine.
-    pub(super) heard: Vec<Heard>,
+    pub(super) heard: Vec<NodeEvent>,
     /// Lines that were printed.
     pub(super) lines: u64,
     pub(super) left_out: Vec<String>,
@@ -262,8 +261,10 @@ impl<'a> Machines<'a> {
                 })));
             }
             let told = match Line::parse(&text) {
-                Some(line) => Told::Line { event: Some(line.event), text: line.message, fact: line.fact },
-                None => Told::Line { event: None, text, fact: None },
+                Some(line) => {
+                    NodeReport::Line { event: Some(line.event), text: line.message, fact: line.fact }
+                }
+                None => NodeReport::Line { event: None, text, fact: None },
             };
             if let Some(fact) = told.fact() {
                 match fact {
@@ -290,10 +291,14 @@ impl<'a> Machines<'a> {
                         self.guests.as_ref().and_then(|guests| guests.admitted(node, *manifest))
                 {
                     // This event alone cannot violate a property.
-                    drop(self.properties.see(now, &machine.subject, Seen::Admits { images, clients }));
+                    drop(self.properties.see(
+                        now,
+                        &machine.subject,
+                        Seen::Setting(Setting::Manifest { images, clients }),
+                    ));
                 }
             }
-            self.heard.push(Heard::Told { node, at: now, told });
+            self.heard.push(NodeEvent::Reported { node, at: now, told });
         }
         Ok(())
     }

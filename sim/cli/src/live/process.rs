@@ -15,7 +15,7 @@ use clap::Args;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getppid};
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 
 use crate::ui::streams::to_stderr;
 

@@ -6,7 +6,7 @@ use core::task::{Context, Poll, Waker};
 use std::fs;
 use std::path::Path;
 
-use zipnet_reports::{RunResult, Verdict};
+use zipnet_reports_format::{RunResult, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_sim_engine as engine;
 use zipnet_sim_world::chance::Chance;

@@ -3,8 +3,8 @@
 use std::fs;
 
 use zipnet_facts::VARIABLES;
-use zipnet_node::config::{Config, read_files};
-use zipnet_reports::properties::{Seen, Start};
+use zipnet_link::config::{Config, read_files};
+use zipnet_properties::{Seen, Setting, Start};
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
 use zipnet_sim_engine::site::{Refusal, Started};
@@ -100,10 +100,10 @@ impl Machines<'_> {
         let reads = self.cast.reads(node);
         drop(self.show(node, Seen::Started(Start { group, reads, server_floor, ..Start::default() })));
         if self.guests.is_some() {
-            drop(self.show(node, Seen::Runs { image: image.as_deref() }));
+            drop(self.show(node, Seen::Setting(Setting::Image { image: image.as_deref() })));
         }
         if env.get(zipnet_facts::variable::GATED_READERS).is_some_and(|said| said == "false") {
-            drop(self.show(node, Seen::ExemptsReaders));
+            drop(self.show(node, Seen::Setting(Setting::ExemptsReaders)));
         }
         Ok(Started { group, liar: false })
     }

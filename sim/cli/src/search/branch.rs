@@ -3,13 +3,14 @@
 //! If one seed in fifty reaches a state, a sweep wastes the other 49. So a run that reached it is replayed
 //! many times: identically up to that event, and with fresh choices after it.
 
-use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::Args;
 use zipnet_reports::events::Events;
-use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_reports_format::{Exit, RunResult, Verdict};
 use zipnet_scenarios_format::scenario::Expectation;
 use zipnet_sim_world::random::Branch;
 

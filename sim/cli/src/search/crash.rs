@@ -4,14 +4,15 @@
 //! all of these writes lost, torn and reordered, or kept.
 //! The procedure must then finish, as after any other [injected fault](zipnet_sim_engine::strike).
 
-use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::path::PathBuf;
 
 use clap::Args;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::words::counted_len;
-use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_reports_format::words::counted_len;
+use zipnet_reports_format::{Exit, RunResult, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::words::DiskFate;
 use zipnet_sim_engine::strike::{self, Case};

@@ -11,12 +11,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 use zipnet_reports::events::Events;
-use zipnet_reports::{Exit, Seconds};
+use zipnet_reports_format::{Exit, Seconds};
 use zipnet_sim_node::defect::Defect;
 use zipnet_sim_world::random::Branch;
 
-use crate::inspect::trace;
-use crate::inspect::trace::say_event;
+use crate::inspect::trace::{self, say_event};
 use crate::search::failing::{self, Failure};
 use crate::search::flags::Jobs;
 use crate::search::shrink::Shrinker;

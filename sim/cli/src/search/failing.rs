@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use zipnet_reports::cluster::Alike;
-use zipnet_reports::{Class, Exit, NOTHING_LEFT_BEHIND, RunResult};
+use zipnet_reports_format::{Class, Exit, NOTHING_LEFT_BEHIND, RunResult};
 
 use crate::inspect::trace;
 use crate::search::flags::defects;

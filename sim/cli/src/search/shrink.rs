@@ -12,13 +12,14 @@
 //! - `choices`: reductions of the recorded choices
 //! - `parts`: reductions of the rest of the scenario
 
-use core::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use core::sync::atomic::Ordering::Relaxed;
+use core::sync::atomic::{AtomicBool, AtomicU64};
 use core::time::Duration;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use zipnet_reports::words::counted;
-use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_reports_format::words::counted;
+use zipnet_reports_format::{Exit, RunResult, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::choice::Choice;
 use zipnet_scenarios_format::value::Span;
@@ -27,12 +28,10 @@ use zipnet_sim_world::chance;
 
 use crate::search::failing::{self, Failure};
 use crate::stopwatch::Stopwatch;
-use crate::sweep::cores;
-use crate::sweep::one;
 use crate::sweep::process::{self, Fence, Job, Outcome};
 use crate::sweep::report::describe;
-use crate::sweep::selection;
 use crate::sweep::variant::Variant;
+use crate::sweep::{cores, one, selection};
 use crate::ui::streams::{fail, shown, to_stderr, to_stdout};
 use crate::ui::{terminal, values};
 

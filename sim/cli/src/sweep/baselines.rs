@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use zipnet_reports::baseline::{Baseline, Baselines, RUNS_MIN, timed};
-use zipnet_reports::words::counted_len;
-use zipnet_reports::{Finding, input};
+use zipnet_reports_format::baseline::{Baseline, Baselines, RUNS_MIN, timed};
+use zipnet_reports_format::words::counted_len;
+use zipnet_reports_format::{Finding, input};
 
 use super::selection::Selected;
 use super::task::{Before, Task};

@@ -7,8 +7,8 @@ use core::ops::Range;
 
 use zipnet_core::types::time::Time;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::words::shortened;
-use zipnet_reports::{Class, Failure, RunResult, Seconds, Verdict};
+use zipnet_reports_format::words::shortened;
+use zipnet_reports_format::{Class, Failure, RunResult, Seconds, Verdict};
 use zipnet_sim_world::chain::{self, Checkpoint};
 
 use crate::sweep::choice::Permille;
@@ -220,7 +220,7 @@ mod tests {
     }
 
     fn with_chains(chains: &[&str]) -> RunResult {
-        let checkpoints = chains.iter().zip(1..).map(|(chain, block)| zipnet_reports::Checkpoint {
+        let checkpoints = chains.iter().zip(1..).map(|(chain, block)| zipnet_reports_format::Checkpoint {
             events: block * 1_024,
             at_ns: block,
             chain: (*chain).to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_reports::{Item, RunResult};
+use zipnet_reports_format::{Item, RunResult};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::scenario::Step;
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_reports::baseline::{Landed, RUNS_MIN, timed};
-use zipnet_reports::coverage::Coverage;
-use zipnet_reports::mutation::{MutatedStep, Need};
-use zipnet_reports::words::{counted, counted_len};
-use zipnet_reports::{Exit, Finding, Item, Items, Measured, RunResult, Seen, Verdict};
+use zipnet_reports_format::baseline::{Landed, RUNS_MIN, timed};
+use zipnet_reports_format::coverage::Coverage;
+use zipnet_reports_format::mutation::{MutatedStep, Need};
+use zipnet_reports_format::words::{counted, counted_len};
+use zipnet_reports_format::{Exit, Finding, Item, Items, Measured, RunResult, Seen, Verdict};
 use zipnet_scenarios_format::scenario::Threshold;
 use zipnet_scenarios_format::words::{Stat, Word as _};
 use zipnet_sim_engine::lowest_key;
@@ -377,8 +377,8 @@ fn statistic(stat: Stat, sorted: &[u64]) -> Option<u64> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_reports::Counts;
-    use zipnet_reports::baseline::{Baseline, Baselines};
+    use zipnet_reports_format::Counts;
+    use zipnet_reports_format::baseline::{Baseline, Baselines};
 
     use super::*;
     use crate::sweep::Options;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use zipnet_reports::cluster::Alike;
-use zipnet_reports::{
+use zipnet_reports_format::{
     ClusterResult, FailedCheck, FailedRun, Finding, Line, LineError, Mode, RunResult, Trend, Verdict, input,
 };
 

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use zipnet_reports::{Exit, Finding, Mode, RunResult};
+use zipnet_reports_format::{Exit, Finding, Mode, RunResult};
 use zipnet_scenarios_format::builtin_path;
 
 use self::shards::Shard;

@@ -9,8 +9,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 
-use zipnet_reports::mutation::{MutantOutcome, MutantResult, MutatedStep};
-use zipnet_reports::{RunResult, Seconds};
+use zipnet_reports_format::mutation::{MutantOutcome, MutantResult, MutatedStep};
+use zipnet_reports_format::{RunResult, Seconds};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::mutation::{Mutant, mutants};
 use zipnet_sim_world::util::count;

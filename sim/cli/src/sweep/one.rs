@@ -11,22 +11,19 @@ use std::sync::Arc;
 
 use clap::Args;
 use zipnet_reports::events::Event;
-use zipnet_reports::trace::{FirstLine, Header, Writer};
-use zipnet_reports::{Exit, RunResult, Seconds};
+use zipnet_reports_format::trace::{FirstLine, Header, Writer};
+use zipnet_reports_format::{Exit, RunResult, Seconds};
 use zipnet_scenarios_format::Scenario;
-use zipnet_sim_engine as engine;
-use zipnet_sim_engine::{generate, strike, swarm};
-use zipnet_sim_simulated as simulated;
-use zipnet_sim_simulated::Speech;
+use zipnet_sim_engine::{self as engine, generate, strike, swarm};
+use zipnet_sim_simulated::{self as simulated, Speech};
 use zipnet_sim_world::random::Branch;
 
-use crate::embedded;
-use crate::live::{Binaries, Folders, Interrupt};
+use crate::live::{self, Binaries, Folders, Interrupt};
 use crate::stopwatch::{Stopwatch, processor_time, processor_time_of_children};
 use crate::sweep::selection::{self, Unreadable};
 use crate::sweep::watchdog;
 use crate::ui::streams::{fail, to_stderr};
-use crate::{about, live, releases};
+use crate::{about, embedded, releases};
 
 /// How many of the last events a trace has: about a megabyte. The others follow from scenario and choices.
 const EVENTS_KEPT: u64 = 65_536;

@@ -12,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use clap::ValueEnum as _;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use zipnet_reports::trace::Header;
-use zipnet_reports::{Exit, RunResult, Verdict};
+use zipnet_reports_format::trace::Header;
+use zipnet_reports_format::{Exit, RunResult, Verdict};
 use zipnet_sim_simulated::Speech;
 use zipnet_sim_world::random::Branch;
 use zipnet_sim_world::util::lock;
@@ -21,8 +21,8 @@ use zipnet_sim_world::util::lock;
 use crate::about;
 use crate::live::Folders;
 use crate::live::process::own_binary;
-use crate::sweep::one::Extra;
-use crate::sweep::{INTERRUPTED, determinism, one, watchdog};
+use crate::sweep::one::{self, Extra};
+use crate::sweep::{INTERRUPTED, determinism, watchdog};
 
 /// One run to execute.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

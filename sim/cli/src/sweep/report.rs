@@ -12,13 +12,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::{fs, io};
 
-use zipnet_reports::coverage::Coverage;
-use zipnet_reports::mutation::MutatedStep;
 use zipnet_reports::report::Disruptions;
-use zipnet_reports::words::{counted, counted_len};
-use zipnet_reports::{
-    Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, NOTHING_LEFT_BEHIND, Plan, Report, RunResult,
-    ScenarioResult, Scope, Seconds, Suite, SweepResult, Verdict,
+use zipnet_reports::{Report, Suite};
+use zipnet_reports_format::coverage::Coverage;
+use zipnet_reports_format::mutation::MutatedStep;
+use zipnet_reports_format::words::{counted, counted_len};
+use zipnet_reports_format::{
+    Build, Caveat, ClusterResult, Exit, Finding, Hunt, Line, NOTHING_LEFT_BEHIND, Plan, RunResult,
+    ScenarioResult, Scope, Seconds, SweepResult, Verdict,
 };
 use zipnet_sim_world::util::count;
 

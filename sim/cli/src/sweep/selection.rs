@@ -6,14 +6,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use zipnet_reports::words::counted_len;
-use zipnet_reports::{Exit, input};
-use zipnet_scenarios_format::builtin_path;
+use zipnet_reports_format::words::counted_len;
+use zipnet_reports_format::{Exit, input};
 use zipnet_scenarios_format::folder::Listing;
 use zipnet_scenarios_format::scenario::{Amount, Expectation, Threshold};
 use zipnet_scenarios_format::verbs::Do;
 use zipnet_scenarios_format::words::Word as _;
-use zipnet_scenarios_format::{Diagnostic, Scenario};
+use zipnet_scenarios_format::{Diagnostic, Scenario, builtin_path};
 
 use super::names;
 use super::variant::{FormerPrefixes, Variant};

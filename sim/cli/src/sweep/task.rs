@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use zipnet_reports::baseline::Baseline;
-use zipnet_reports::coverage::{self, Coverage};
-use zipnet_reports::{Finding, Mode, RunResult, Verdict};
+use zipnet_reports_format::baseline::Baseline;
+use zipnet_reports_format::coverage::{self, Coverage};
+use zipnet_reports_format::{Finding, Mode, RunResult, Verdict};
 use zipnet_scenarios_format::words::Stat;
 use zipnet_sim_world::util::count;
 
@@ -663,7 +663,7 @@ mod tests {
         assert_eq!(sweep(with_threshold("min"), search()), (50, 0));
 
         let earlier = Vec::from_iter((0..20).map(run));
-        let mut known = zipnet_reports::baseline::Baselines::default();
+        let mut known = zipnet_reports_format::baseline::Baselines::default();
         known.put(&plain().stored_names, Baseline::of(&plain().name, &Vec::from_iter(&earlier)).unwrap());
         assert_eq!(sweep(plain(), Options { baselines: Some(known), ..budget() }), (100, 0));
     }

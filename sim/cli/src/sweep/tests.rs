@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_reports::{Counts, Failure, RunResult, Seconds, Verdict};
+use zipnet_reports_format::{Counts, Failure, RunResult, Seconds, Verdict};
 
 use super::Options;
 use super::process::{Job, Outcome, Part};
@@ -81,7 +81,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         sent: BTreeMap::new(),
         idle_sent: BTreeMap::new(),
         waived: [].into(),
-        items: zipnet_reports::Items::default(),
+        items: zipnet_reports_format::Items::default(),
         strict: false,
         activity: BTreeMap::new(),
         counts: Counts::default(),
@@ -89,7 +89,7 @@ pub(crate) fn result(seed: u64, verdict: Verdict) -> RunResult {
         sometimes: [].into(),
         thresholds: [].into(),
         crowds: BTreeMap::new(),
-        verdicts: zipnet_reports::delivery::Verdicts::default(),
+        verdicts: zipnet_reports_format::delivery::Verdicts::default(),
         delivery: None,
         checked: BTreeMap::new(),
         steps: Vec::new(),
@@ -117,7 +117,7 @@ pub(crate) fn failed(seed: u64, property: &str) -> RunResult {
         sentence: "It must hold.".into(),
         file: plain().path,
         line: 79,
-        class: zipnet_reports::Class::default(),
+        class: zipnet_reports_format::Class::default(),
         events: Vec::new(),
         detail: "found, it did not".into(),
         reproduce: format!("zipnet-sim run {} --seed {seed}", plain().path),

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Once;
 
 use tempfile::TempPath;
-use zipnet_reports::trace::{FirstLine, Header};
-use zipnet_reports::{RunResult, Verdict};
+use zipnet_reports_format::trace::{FirstLine, Header};
+use zipnet_reports_format::{RunResult, Verdict};
 
 use super::process::{self, Fence, Job, Outcome};
 use super::selection::Selected;

@@ -8,7 +8,7 @@ use core::time::Duration;
 use std::path::Path;
 use std::{fs, process, thread};
 
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 use zipnet_sim_world::loops::{self, Progress};
 
 use crate::stopwatch::processor_time;

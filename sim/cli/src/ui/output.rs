@@ -7,8 +7,8 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use zipnet_input::Replacement;
-use zipnet_reports::Exit;
-use zipnet_reports::input::link_target;
+use zipnet_reports_format::Exit;
+use zipnet_reports_format::input::link_target;
 
 use crate::stopwatch::{self, Stopwatch};
 use crate::ui::streams::{fail, shown, to_stderr};

@@ -9,7 +9,7 @@ use std::sync::Mutex;
 
 use clap::ValueEnum;
 use zipnet_facts::untrusted;
-use zipnet_reports::Exit;
+use zipnet_reports_format::Exit;
 use zipnet_sim_world::util::lock;
 
 use super::terminal::is_set;

@@ -3,7 +3,7 @@
 use clap::ColorChoice;
 use console::Term;
 use textwrap::{Options, WordSplitter};
-use zipnet_reports::words::printable;
+use zipnet_reports_format::words::printable;
 
 /// The widest that output gets, and its width without a terminal.
 pub(crate) const WIDTH_MAX: usize = 80;

@@ -2,8 +2,8 @@
 
 use core::time::Duration;
 
-use zipnet_reports::Seconds;
-use zipnet_scenarios_format::duration::{self, Invalid};
+use zipnet_facts::duration::{self, Invalid};
+use zipnet_reports_format::Seconds;
 
 const EXAMPLES: &str = "such as 500ms, 2.5s, 1m30s or 2h";
 

@@ -110,7 +110,7 @@ async fn send<S: Site>(run: &mut Run<'_, S>, server: NodeId, command: &Order) ->
         if let Some(refusal) = run.cluster.cast().images.refusal(server, &command.path()) {
             break refusal;
         }
-        match run.site().order(server, command).await {
+        match run.site().send_command(server, command).await {
             Ok(()) => return Ok(()),
             Err(answer) if run.now() >= deadline => break answer,
             Err(_) => run.wait_briefly().await?,

@@ -64,7 +64,7 @@ pub(super) async fn serve<S: Site>(
     let mut effects = Vec::new();
     for node in select::nodes(run, nodes, Purpose::Configure).await? {
         effects.push(run.effect_of().state(node, "web server", [state.name(), Hosting::Sound.name()], None));
-        run.site().serve(node, state).map_err(|refusal| run.failures().unsupported(refusal))?;
+        run.site().change_hosting(node, state).map_err(|refusal| run.failures().unsupported(refusal))?;
         run.machines.set_hosting(node, state);
     }
     Ok(Effect::any(effects))

@@ -160,6 +160,6 @@ fn install<S: Site>(
 }
 
 async fn change<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId], change: PlatformChange) -> StepResult {
-    let changed = run.site().platform(nodes, &change).await;
+    let changed = run.site().change_platform(nodes, &change).await;
     changed.map_err(|refusal| run.failures().unsupported(refusal))
 }

@@ -166,7 +166,7 @@ async fn wait_until_down<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId], within
         let is_suspended = |run: &Run<'_, S>| running.iter().any(|node| run.faults.suspends(*node));
         let was_suspended = is_suspended(run);
         let before = run.now();
-        run.wait_until(deadline.min(before.after(S::LOOK))).await?;
+        run.wait_until(deadline.min(before.after(S::POLL_INTERVAL))).await?;
         if was_suspended || is_suspended(run) {
             deadline = deadline.after(run.now().since(before));
         }
@@ -191,12 +191,15 @@ async fn wait_for_power_failure<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId])
 
     let mut is_armed = false;
     for node in nodes {
-        is_armed |= run.site().arm(*node, operations);
+        is_armed |= run.site().schedule_disk_failure(*node, operations);
     }
 
     let deadline = run.now().after(if are_readers { READER_POWER_WAIT } else { POWER_WAIT });
-    let interval = if are_readers { S::LOOK } else { Duration::from_millis(1) };
-    while is_armed && run.now() < deadline && !nodes.iter().any(|node| run.cluster.site().is_frozen(*node)) {
+    let interval = if are_readers { S::POLL_INTERVAL } else { Duration::from_millis(1) };
+    while is_armed
+        && run.now() < deadline
+        && !nodes.iter().any(|node| run.cluster.site().has_disk_failed(*node))
+    {
         run.wait(interval).await?;
     }
     Ok(())

@@ -88,8 +88,8 @@ impl Injection {
             Impairment::Down if processes.cluster().cast().is_kept_down(self.node) => {}
             Impairment::Down => processes.start_again(self.node)?,
             Impairment::Frozen => processes.site().resume(self.node),
-            Impairment::PowerFailing { .. } => processes.site().disarm(self.node),
-            Impairment::Node(fault) => processes.site().cure(self.node, fault),
+            Impairment::PowerFailing { .. } => processes.site().cancel_disk_failure(self.node),
+            Impairment::Node(fault) => processes.site().remove_fault(self.node, fault),
             Impairment::Link(_) => {}
         }
         Ok(())
@@ -100,7 +100,7 @@ impl Injection {
         match self.impairment {
             Impairment::Down => Ok(()),
             // A disk failure that has already triggered cannot be disarmed.
-            Impairment::PowerFailing { disk, .. } if processes.site().is_frozen(self.node) => {
+            Impairment::PowerFailing { disk, .. } if processes.site().has_disk_failed(self.node) => {
                 processes.crash(self.node, disk)
             }
             _ => self.lift(processes),
@@ -120,7 +120,7 @@ pub(super) fn attempt(
             return crash_at_operation(site, node, operation.get(), down, *disk, occasion);
         }
         FaultDo::Crash { down, disk, .. } => return crash_soon(site, node, down, *disk, occasion),
-        FaultDo::Reset { .. } => return complete_if(site.reset(node)),
+        FaultDo::Reset { .. } => return complete_if(site.reset_connections(node)),
         FaultDo::Clock { jump, back, .. } => {
             let seconds = i64::try_from(draw(occasion, jump).as_secs()).unwrap_or(i64::MAX);
             return complete_if(site.set_clock(node, if *back { -seconds } else { seconds }));
@@ -159,7 +159,7 @@ pub(super) fn attempt(
 
     let ends = site.now().after(draw(occasion, lasts));
     if let Impairment::Node(fault) = impairment
-        && !site.afflict(node, fault)
+        && !site.inject_fault(node, fault)
     {
         return Attempt::Unsupported;
     }
@@ -175,8 +175,8 @@ fn crash_at_operation(
     occasion: &mut Occasion,
 ) -> Attempt {
     let now = site.now();
-    let remaining = site.operations(node).map_or(0, |made| operation.saturating_sub(made));
-    if remaining == 0 || !site.arm(node, remaining) {
+    let remaining = site.disk_operations(node).map_or(0, |made| operation.saturating_sub(made));
+    if remaining == 0 || !site.schedule_disk_failure(node, remaining) {
         return Attempt::Unsupported;
     }
 
@@ -200,7 +200,7 @@ fn crash_soon(
         if is_reader { random.range(1, READER_OPERATIONS_MAX) } else { random.range(0, OPERATIONS_MAX) }
     });
 
-    let is_armed = operations > 0 && site.arm(node, operations);
+    let is_armed = operations > 0 && site.schedule_disk_failure(node, operations);
     let wait = if is_reader { READER_POWER_WAIT } else { POWER_WAIT };
     let deadline = if is_armed { now.after(wait) } else { now };
     let impairment = Impairment::PowerFailing { disk, deadline };

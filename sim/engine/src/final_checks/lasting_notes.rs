@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_node::status::Diagnostic;
+use zipnet_link::status::Diagnostic;
 use zipnet_scenarios_format::scenario::{End, Omission};
 use zipnet_scenarios_format::words::Word as _;
 

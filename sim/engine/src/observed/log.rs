@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use zipnet_core::types::time::Time;
 
-use crate::site::Told;
+use crate::site::NodeReport;
 
 /// How many lines are kept, and how many of them a failure shows.
 const LINES_SHOWN: usize = 10;
@@ -19,7 +19,7 @@ pub(crate) struct NodeLog {
     first: BTreeMap<Cow<'static, str>, FirstLine>,
     /// The name of the newest fact of the latest process.
     last_fact: Option<&'static str>,
-    newest: VecDeque<(Time, Told)>,
+    newest: VecDeque<(Time, NodeReport)>,
 }
 
 /// When an event was first printed.
@@ -87,7 +87,7 @@ impl NodeLog {
         self.counts_at_start.clone_from(&self.counts);
     }
 
-    pub(super) fn count_line(&mut self, line: &Told, sequence: u64, at: Time) {
+    pub(super) fn count_line(&mut self, line: &NodeReport, sequence: u64, at: Time) {
         let Some(event) = line.name() else { return };
         let printed = self.counts.0.entry(event.clone()).or_default();
         printed.count += 1;
@@ -95,7 +95,7 @@ impl NodeLog {
         self.first.entry(event).or_insert(FirstLine { sequence, at });
     }
 
-    pub(super) fn keep_line(&mut self, now: Time, line: Told) {
+    pub(super) fn keep_line(&mut self, now: Time, line: NodeReport) {
         if let Some(fact) = line.fact() {
             self.last_fact = Some(fact.name());
         }

@@ -32,7 +32,7 @@ fn peer(node: NodeId) -> PeerId {
 }
 
 fn report(state: &mut ObservedState, node: NodeId, second: u64, fact: Fact) {
-    state.record_report(node, Time(second * SECOND), Told::Fact(fact));
+    state.record_report(node, Time(second * SECOND), NodeReport::Fact(fact));
 }
 
 fn opened(round: u64) -> Fact {
@@ -78,8 +78,11 @@ fn lines_are_counted_since_a_mark_a_start_and_ever() {
     report(&mut state, 0, 2, booting());
     // A line of another build has a name that this one may not know, and a panic has none.
     let text = "what it says".to_owned();
-    let line =
-        |event: Option<&str>| Told::Line { event: event.map(str::to_owned), text: text.clone(), fact: None };
+    let line = |event: Option<&str>| NodeReport::Line {
+        event: event.map(str::to_owned),
+        text: text.clone(),
+        fact: None,
+    };
     state.record_report(0, Time(2 * SECOND), line(Some("booting")));
     state.record_report(0, Time(2 * SECOND), line(None));
     assert_eq!(state.node(0).log().newest_lines().last().as_deref(), Some("2.000 what it says"));

@@ -191,7 +191,7 @@ fn inject<S: Site>(
 /// Makes the leader hand over, and waits until every server knows the next one.
 async fn replace_leader<S: Site>(run: &mut Run<'_, S>, leader: NodeId) -> StepResult {
     // A leader that refuses has just lost its leadership, or keeps it, and neither concerns the procedure.
-    drop(run.site().order(leader, &Order::Transfer(None)).await);
+    drop(run.site().send_command(leader, &Order::Transfer(None)).await);
 
     let deadline = run.now().after(ELECTION_WITHIN);
     while run.now() < deadline && !has_other_leader(&run.cluster, leader) {

@@ -177,7 +177,7 @@ impl Cast {
     /// A node as the property checkers know it before its first start.
     pub fn subject(&self, node: NodeId) -> Subject {
         let member = self.get(node);
-        Subject { node, name: member.name.clone(), peer: member.peer, role: member.role, liar: false }
+        Subject { node, name: member.name.clone(), peer: member.peer, role: member.role, is_byzantine: false }
     }
 
     /// The identity of its current or next process.

@@ -1,6 +1,6 @@
 //! Randomized values for the node parameters that operators cannot set.
 
-use zipnet_node::tuning::{KNOBS, Tuning};
+use zipnet_link::config::tuning::{KNOBS, Tuning};
 use zipnet_scenarios_format::tuning::Tuning as Values;
 use zipnet_sim_world::random::Random;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_node::config::ClientList;
+use zipnet_link::config::ClientList;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Image;
 use zipnet_scenarios_format::words::{Disk, Hosting, Platform};

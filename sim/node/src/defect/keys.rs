@@ -14,7 +14,7 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Bundle, ClientSet, Floors, Header, Previous, RosterServer};
 use zipnet_facts::Fact;
 use zipnet_properties::anonymity::Anonymity;
-use zipnet_properties::{Property as _, Seen, Subject};
+use zipnet_properties::{Cluster, Internal, Property as _, Seen, Subject};
 use zipnet_sim_world::util::lock;
 
 use super::{Announced, Defects, PropertyProbe};
@@ -22,7 +22,7 @@ use super::{Announced, Defects, PropertyProbe};
 const GROUP: GroupId = GroupId([2; 32]);
 
 /// The property checker and its first violation.
-type Watched = Arc<Mutex<(Anonymity, Result<(), String>)>>;
+type Watched = Arc<Mutex<(Anonymity, Cluster, Result<(), String>)>>;
 
 struct Member {
     name: &'static str,
@@ -42,14 +42,15 @@ fn params() -> RoundParams {
     RoundParams::new(4, 48, 16).expect("they fit")
 }
 
-fn subject(name: &str, peer: PeerId, liar: bool) -> Subject {
+fn subject(name: &str, peer: PeerId, is_byzantine: bool) -> Subject {
     let role = if name.starts_with("client") { Role::Client } else { Role::Server };
-    Subject { node: 0, name: name.to_owned(), peer, role, liar }
+    Subject { node: 0, name: name.to_owned(), peer, role, is_byzantine }
 }
 
 fn see(watched: &Watched, subject: &Subject, seen: Seen<'_>) {
-    let (property, found) = &mut *lock(watched);
-    let verdict = property.see(Time::default(), subject, seen);
+    let (property, cluster, found) = &mut *lock(watched);
+    cluster.see(Time::default(), subject, seen);
+    let verdict = property.see(Time::default(), subject, seen, cluster);
     if found.is_ok() {
         *found = verdict;
     }
@@ -66,7 +67,7 @@ fn member(
     announced.copy(copied.cloned());
     let liar = copied.is_some();
     let look = move |seen: Seen<'_>| {
-        if let Seen::Mixed(mixed) = seen {
+        if let Seen::Internal(Internal::Mixed(mixed)) = seen {
             see(&own, &subject(name, mixed.peer, liar), seen);
         }
     };
@@ -90,7 +91,7 @@ fn member(
 impl Play {
     /// `copied`: whether the second server and the third client announce the keys of the first ones.
     fn new(without: Option<Check>, copied: [bool; 2]) -> Self {
-        let watched = Watched::new(Mutex::new((Anonymity::default(), Ok(()))));
+        let watched = Watched::new(Mutex::new((Anonymity::default(), Cluster::default(), Ok(()))));
         let make = |name, copied| member(&watched, name, without, copied);
         let (first, client) = (make("server-1", None), make("client-1", None));
         let second = make("server-2", copied[0].then_some(&first.announced));
@@ -127,7 +128,7 @@ impl Play {
         let (request, header) = (RequestId(1), header.digest());
         let client = &self.clients[0];
         let subject = subject(client.name, client.keyring.peer(), false);
-        see(&self.watched, &subject, Seen::Sealed { request, header });
+        see(&self.watched, &subject, Seen::Internal(Internal::Sealed { request, header }));
     }
 
     fn promise(&mut self, round: u64) {
@@ -181,7 +182,7 @@ impl Play {
         let server = &self.servers[0];
         let subject = subject(server.name, server.keyring.peer(), false);
         see(&self.watched, &subject, Seen::Fact(&abandoned));
-        lock(&self.watched).1.clone()
+        lock(&self.watched).2.clone()
     }
 }
 

@@ -9,9 +9,10 @@ use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
-use zipnet_node::event::{Event, Holds, Observer as _};
+use zipnet_link::event::{Event, Holds};
+use zipnet_node::event::Observer as _;
 use zipnet_node::world::Channel;
-use zipnet_properties::Seen;
+use zipnet_properties::{Internal, Seen};
 use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::processor::Processor;
@@ -71,7 +72,7 @@ impl Leaking {
 
     /// Observes the keyring, to learn whether the latest envelope holds a message.
     pub fn follow(&self, seen: Seen<'_>) {
-        if let Seen::Mixed(Mixed { what: Mixture::Envelope { payload }, .. }) = seen {
+        if let Seen::Internal(Internal::Mixed(Mixed { what: Mixture::Envelope { payload }, .. })) = seen {
             self.writes.store(payload.is_some(), Ordering::SeqCst);
         }
     }

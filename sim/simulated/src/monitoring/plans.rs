@@ -1,8 +1,8 @@
 //! Checks a server's plans against its table of servers, which the `status` property compares with what has happened.
 
 use zipnet_core::types::id::PeerId;
+use zipnet_link::status::{ServerStatus, View};
 use zipnet_node::server::plan::{Plan, Rounds, Step};
-use zipnet_node::status::{ServerStatus, View};
 
 /// The votes that exist, and how many of them can be cast.
 #[derive(Clone, Copy)]

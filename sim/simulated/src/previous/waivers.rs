@@ -67,7 +67,7 @@ mod tests {
             name: format!("server-{node}"),
             peer: PeerId([node; 32]),
             role: Role::Server,
-            liar: false,
+            is_byzantine: false,
         };
         let mut waivers = Waivers::new(&KNOWN);
         let mut excuse = |property, detail: &str| {

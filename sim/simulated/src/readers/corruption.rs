@@ -6,6 +6,7 @@ use zipnet_properties::Seen;
 use zipnet_properties::reading::Read;
 use zipnet_reader::Position;
 use zipnet_scenarios_format::words::Corruption;
+use zipnet_sim_engine::site::Processes as _;
 use zipnet_sim_engine::site::cast::{NodeId, instance_of};
 use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_world::util::lock;

@@ -3,8 +3,8 @@
 
 use core::time::Duration;
 
+use zipnet_link::config::tuning::count;
 use zipnet_link::connection::allowance::OVERHEAD;
-use zipnet_node::tuning::count;
 use zipnet_reader::Retention;
 use zipnet_reader::layout::FileSize;
 use zipnet_scenarios_format::tuning::{

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::connection::transport::Channel;
-use zipnet_sim::network::Tap;
+use zipnet_sim_world::network::Tap;
 
 use super::Node;
 

@@ -8,8 +8,8 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable as var;
 use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_link::connection::transport::Address;
-use zipnet_sim::world::util::identity_of;
-use zipnet_sim::world::{Host, Simulation};
+use zipnet_sim_world::util::identity_of;
+use zipnet_sim_world::{Host, Simulation};
 
 use super::INSTANCE;
 

@@ -13,11 +13,11 @@ use zipnet_link::event::Event;
 use zipnet_link::state_files::remembered;
 use zipnet_link::status::View;
 use zipnet_node::world::Disk as _;
-use zipnet_sim::defect::Defects;
-use zipnet_sim::disk::Crash;
-use zipnet_sim::network::Tap;
-use zipnet_sim::world::Process;
-use zipnet_sim::world::util::lock;
+use zipnet_sim_node::defect::Defects;
+use zipnet_sim_world::Process;
+use zipnet_sim_world::disk::Crash;
+use zipnet_sim_world::network::Tap;
+use zipnet_sim_world::util::lock;
 
 use super::{Events, Machine, settle, sleep_ms};
 

@@ -10,7 +10,7 @@ use zipnet_link::connection::admit::{Own, Present};
 use zipnet_link::connection::frame::{Frame, Refusal};
 use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_link::connection::transport::{Connection as _, Link as _};
-use zipnet_sim::network::{Network, SimConnection, SimLink};
+use zipnet_sim_world::network::{Network, SimConnection, SimLink};
 
 use super::{FakePlatform, Machine, Session, sleep_ms};
 

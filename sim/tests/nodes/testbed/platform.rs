@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 use zipnet_link::connection::attestation::{
     Attestation, Clearance, Clock, Edition, Gate, Platform, Quoting, Rejection, Shows,
 };
-use zipnet_sim::world::WALL_CLOCK_START;
-use zipnet_sim::world::util::lock;
+use zipnet_sim_world::WALL_CLOCK_START;
+use zipnet_sim_world::util::lock;
 
 const YEAR_S: u64 = 365 * 24 * 60 * 60;
 

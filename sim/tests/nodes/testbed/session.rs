@@ -5,7 +5,7 @@ use futures_util::FutureExt as _;
 use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
 use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_link::connection::transport::{Channel, Connection as _};
-use zipnet_sim::network::SimConnection;
+use zipnet_sim_world::network::SimConnection;
 
 use super::{Machine, settle};
 

@@ -1,7 +1,7 @@
 //! Evidence of a failure stays a failure, whatever it is merged with and however it is changed.
 
 use serde_json::{Value, json};
-use zipnet_sim::random::Random;
+use zipnet_sim_world::random::Random;
 
 use super::{assert_merge, edit, leaves, print_lines};
 use crate::folder::{Folder, HEALTHY};

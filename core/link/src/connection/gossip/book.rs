@@ -423,13 +423,6 @@ impl PeerBook {
         newer.cloned().collect()
     }
 
-    /// The first [`ENTRIES_LEN_MAX`] entries of [`PeerBook::newer_than`].
-    #[deprecated = "use `newer_than`: in a large committee, this never returns the last entries"]
-    #[must_use]
-    pub fn missing(&self, have: &[(PeerId, u64)]) -> Vec<PeerEntry> {
-        self.newer_than(have).into_iter().take(ENTRIES_LEN_MAX).collect()
-    }
-
     /// Whether a peer's entry is forwarded, because it is precious or vouched for.
     #[must_use]
     pub fn hands_on(&self, peer: &PeerId) -> bool {

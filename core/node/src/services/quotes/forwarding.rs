@@ -7,10 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_link::connection::frame::Frame;
 use zipnet_link::endpoint::{Endpoint, RESEND};
 use zipnet_link::host::Host;
-
-use crate::frame::Frame;
 
 /// The open requests, by the owner of the quote. Callers bound the owners to a roster or to the known clients.
 #[derive(Debug, Default)]

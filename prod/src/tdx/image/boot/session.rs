@@ -7,11 +7,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use zipnet_channel::host::Guest;
+use zipnet_process::{admin, audit_log, terminal};
 
 use super::Signals;
 use super::host_folder::HostFolder;
 use crate::error::{CliError, Context as _, Outcome};
-use crate::{admin, audit_log, files, terminal};
+use crate::files;
 
 /// How often the host folder and the guest's audit logs are checked.
 const POLL: Duration = Duration::from_secs(2);

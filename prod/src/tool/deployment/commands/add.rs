@@ -6,9 +6,11 @@ use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_process::flags;
 
 use super::arguments::{key_flag, subcommand};
+use crate::digits;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::folder::inheritance::inherit;
@@ -19,7 +21,6 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::plan::review;
 use crate::tool::deployment::rules::request::Request;
-use crate::{digits, flags};
 
 pub(crate) fn command() -> Command {
     subcommand(

@@ -9,11 +9,13 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
 use zipnet_facts::variable::BOOTSTRAP;
 use zipnet_input::FILE_BYTES_MAX;
-use zipnet_node::config::Warning;
-use zipnet_node::descriptor::parse_statement;
+use zipnet_link::config::Warning;
+use zipnet_link::config::descriptor::parse_statement;
+use zipnet_process::{flags, terminal};
 
 use super::arguments::subcommand;
 use super::offers;
+use crate::digits;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described};
 use crate::tool::deployment::files::own_key::OWN_KEY;
@@ -21,7 +23,6 @@ use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::{particulars, receive};
-use crate::{digits, flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand(

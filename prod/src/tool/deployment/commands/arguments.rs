@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches, Command};
+use zipnet_process::flags;
 
-use crate::flags;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
 
 pub(super) fn root(matches: &ArgMatches) -> &Path {

@@ -4,10 +4,10 @@ use std::path::Path;
 
 use clap::{ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
+use zipnet_process::flags;
 
 use super::arguments::{key_flag, subcommand};
 use crate::error::{CliError, Context as _, bail};
-use crate::flags;
 use crate::tool::deployment::files::folder::{DAMAGED, Deployment};
 use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::writes::{Files, Mode};

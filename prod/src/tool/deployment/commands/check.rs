@@ -2,6 +2,7 @@
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
+use zipnet_process::{flags, terminal};
 
 use super::arguments::subcommand;
 use super::{install, offers, running};
@@ -13,7 +14,6 @@ use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
 use crate::tool::deployment::rules::plan::{self, progress};
-use crate::{flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand(

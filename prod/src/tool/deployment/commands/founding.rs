@@ -10,10 +10,10 @@ use zipnet_facts::deployment::{MESSAGES_PER_DAY, send_delay_at};
 use zipnet_facts::variable::{
     HISTORY_DAYS, MAX_ABSENT, NUM_SLOTS, Policy, ROUND_PERIOD, ROW_BYTES, SEND_DELAY, recommended_floor,
 };
+use zipnet_process::flags;
 
 use super::arguments::given_settings;
 use crate::error::{CliError, bail};
-use crate::flags;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
@@ -201,7 +201,7 @@ fn fit_slots_instead(group: Group, budget: f64, coded_least: f64) -> Result<Roun
         "warning: this budget allows only slots, in which messages can collide. The coded layout needs --metered {}",
         coded_least.ceil()
     );
-    crate::terminal::to_stderr(&fill(&warning, "", ""));
+    zipnet_process::terminal::to_stderr(&fill(&warning, "", ""));
     Ok(rounds)
 }
 
@@ -284,7 +284,7 @@ pub(crate) fn promise(description: &Description) -> String {
 pub(crate) fn warn_of_stalls(description: &Description) {
     let (listed, floor) = (description.listed(), description.floor());
     if floor == listed && floor > description.descriptor.min_participants {
-        crate::terminal::to_stderr(&format!(
+        zipnet_process::terminal::to_stderr(&format!(
             "warning: rounds stall unless all {listed} clients run; see --max-absent"
         ));
     }

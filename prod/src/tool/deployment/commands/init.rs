@@ -10,7 +10,8 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
-use zipnet_node::descriptor::{Descriptor, statement_text};
+use zipnet_link::config::descriptor::{Descriptor, statement_text};
+use zipnet_process::{flags, terminal};
 
 use super::arguments::{folder_argument, root};
 use super::founding::{self, count_flag};
@@ -26,7 +27,6 @@ use crate::tool::descriptor::show::announcement;
 use crate::tool::descriptor::{self, last_statement_path};
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
-use crate::{flags, terminal};
 
 const TRIAL: &str = "This machine sees every secret, so its operator can identify authors. For real use, each operator and \
      member creates its own secret with zipnet deployment request.";

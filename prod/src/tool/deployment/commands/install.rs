@@ -5,6 +5,7 @@ use std::process;
 use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::offer;
+use zipnet_process::{flags, terminal};
 
 use super::add;
 use super::arguments::{folder_argument, root};
@@ -19,7 +20,6 @@ use crate::tool::deployment::rules::node::{self, Kind};
 use crate::tool::deployment::rules::plan::installation::Decision;
 use crate::tool::deployment::rules::plan::{Effect, Step, risk};
 use crate::tool::shell::word;
-use crate::{flags, terminal};
 
 #[derive(Default)]
 struct Options<'a> {

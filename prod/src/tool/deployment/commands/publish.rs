@@ -4,11 +4,11 @@ use std::path::{Path, PathBuf};
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::variable::SECRET_FILE;
+use zipnet_process::flags;
 
 use super::arguments::{key_flag, root, subcommand};
 use super::running;
 use crate::error::{CliError, bail};
-use crate::flags;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::writes::Files;

@@ -6,15 +6,16 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgMatches};
+use zipnet_process::flags;
 
 use crate::error::{CliError, Context as _, bail};
+use crate::files;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;
 use crate::tool::deployment::rules::rehearsal::{HEADING, Rehearsal, State};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::shell::quoted;
-use crate::{files, flags};
 
 pub(crate) fn flag() -> Arg {
     flags::option("scenario", "FILE")

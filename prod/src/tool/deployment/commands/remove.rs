@@ -2,7 +2,7 @@
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::pasted;
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
 
 use super::arguments::{key_flag, node_argument, subcommand};
 use super::select::{self, NodeIndex, Selected};

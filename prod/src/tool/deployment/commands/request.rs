@@ -9,11 +9,13 @@ use clap::{ArgMatches, Command};
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_facts::variable::{ADVERTISE, INSTANCE};
-use zipnet_node::descriptor::{parse_statement, statement_text};
+use zipnet_link::config::descriptor::{parse_statement, statement_text};
+use zipnet_process::{flags, terminal};
 
 use super::arguments::{key_flag, root, subcommand};
 use super::{add, init};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tool::deployment::files::folder::{is_described, read_folders};
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::files::node_folder::{NodeFolder, REQUEST, SETTINGS};
@@ -27,7 +29,6 @@ use crate::tool::descriptor::{self, last_statement_path};
 use crate::tool::join::location::{Locations, warn_of_second};
 use crate::tool::secret::fresh_secret;
 use crate::tool::shell::word;
-use crate::{files, flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand(

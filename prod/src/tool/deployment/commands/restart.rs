@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use zipnet_process::terminal;
 
 use super::install::systemctl;
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::node::Kind;

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use clap::{ArgMatches, Command};
 use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, SECRET_FILE};
+use zipnet_process::{admin, flags, terminal};
 
 use super::arguments::{node_argument, root, subcommand};
 use super::install::systemctl;
@@ -16,7 +17,6 @@ use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::state::wipe;
-use crate::{admin, flags, terminal};
 
 pub(crate) fn command() -> Command {
     subcommand("retire", "Stop a removed node for good, wipe its state, and delete its secrets")

@@ -1,12 +1,12 @@
 //! `zipnet deployment rotate`: replaces a node's key. The successor is added first, so that rounds never wait.
 
 use clap::{ArgMatches, Command};
+use zipnet_process::flags;
 
 use super::add::{add, address_argument, request_flag};
 use super::arguments::{key_flag, node_argument, subcommand};
 use super::select;
 use crate::error::{CliError, bail};
-use crate::flags;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;

@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use zipnet_node::config::parse_peer;
-use zipnet_node::descriptor::Descriptor;
-use zipnet_node::status::Status;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::parse_peer;
+use zipnet_link::status::Status;
+use zipnet_process::admin::Started;
 
-use crate::admin::Started;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::node::Kind;

@@ -6,16 +6,15 @@ mod owner;
 mod signing;
 mod update;
 
-pub(crate) use self::offers::MissingOffer;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::INSTANCE;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
+pub(crate) use self::offers::MissingOffer;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::{Report, progress};
 use super::statements;

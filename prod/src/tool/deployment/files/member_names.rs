@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_node::config::{is_hidden, list_lines, parse_peer_line};
+use zipnet_link::config::{is_hidden, list_lines, parse_peer_line};
 
 use super::folder::Deployment;
 use super::node_folder::MEMBER_NAMES;

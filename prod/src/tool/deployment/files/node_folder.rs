@@ -7,16 +7,15 @@ use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{DESCRIPTOR, INSTANCE, SECRET, SECRET_FILE};
-use zipnet_node::config::{parse_peer, read_files};
+use zipnet_link::config::{parse_peer, read_files};
 
 use super::writes::{Files, Mode};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::env_file::EnvFile;
+pub(crate) use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::local::inside;
 use crate::tool::deployment::rules::node::Kind;
-
-pub(crate) use crate::tool::deployment::rules::local::NodeFolder;
 
 /// The description from which the files in the folder were last derived.
 pub(crate) const APPLIED: &str = ".applied.toml";

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::{Operators, Statement};
-use zipnet_node::config::parse_peer;
+use zipnet_link::config::parse_peer;
 
 use super::node_folder::{REMOVED, REQUEST};
 use super::statements;

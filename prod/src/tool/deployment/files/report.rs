@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::terminal;
+use zipnet_process::terminal;
+
 use crate::tool::deployment::rules::words::{fill, names};
 use crate::tool::shell::quoted;
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ADVERTISE, RELAY_OF, RELAYS, SEND_DELAY};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::configuration::{ids, lists_of};
 use super::description::Description;

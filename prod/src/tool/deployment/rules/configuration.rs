@@ -9,11 +9,11 @@ use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE,
     DESCRIPTOR, GroupSize, MIN_PARTICIPANTS, RELAY_OF, RELAYS, SECRET, SECRET_FILE,
 };
-use zipnet_node::config::{
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::{
     Build, ClientList, Config, PENDING_PREFIX, PeerAddress, READER_PREFIX, content_key, is_path, list_lines,
     parse_client_list, parse_peer_addresses, parse_peer_line,
 };
-use zipnet_node::descriptor::Descriptor;
 
 use super::env_file::{EnvFile, line_end};
 use super::error::Error;

@@ -12,9 +12,8 @@ use zipnet_facts::variable::{
     ADVERTISE, ALLOWED_CLIENTS, BOOTSTRAP, DESCRIPTOR, HISTORY_DAYS, INSTANCE, LISTEN, MIN_PARTICIPANTS,
     Policy, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SEND_DELAY, SERVERS,
 };
-use zipnet_link::config::{parse_duration, tuning};
-use zipnet_node::config::{PARAMETER_VARIABLES, PeerAddress, parse_peer_addresses};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::{PARAMETER_VARIABLES, PeerAddress, parse_duration, parse_peer_addresses, tuning};
 
 use super::configuration::{Configuration, List, ids, lists_of};
 use super::description::Description;

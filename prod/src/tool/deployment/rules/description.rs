@@ -13,8 +13,8 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::variable::{GroupSize, MAX_ABSENT, ROUND_PERIOD};
-use zipnet_node::config::PeerAddress;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::PeerAddress;
+use zipnet_link::config::descriptor::Descriptor;
 
 pub(crate) use self::edit::{PENDING, PRIVATE};
 use super::error::Error;

@@ -1,6 +1,6 @@
 //! A node's settings file. An edit changes one assignment, and keeps the comments, order and line ends of the rest.
 
-use zipnet_node::config::list_lines;
+use zipnet_link::config::list_lines;
 use zipnet_transport::environment::{self, Setting};
 
 use super::error::Error;

@@ -4,7 +4,7 @@ use zipnet_core::signatures::descriptor::Invalid;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::SERVERS_MAX;
 use zipnet_core::wire::registry::CLIENTS_MAX;
-use zipnet_node::descriptor::Unreadable;
+use zipnet_link::config::descriptor::Unreadable;
 
 use super::node::Kind;
 use crate::tool::descriptor::adoption;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{Holds, Origin, Scope, Unset, Weakens};
-use zipnet_node::config::parse_duration;
+use zipnet_link::config::parse_duration;
 
 use super::configuration::Configuration;
 use super::derive;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::variable::{LISTEN, METRICS};
 use zipnet_facts::{VARIABLES, Variable};
-use zipnet_node::config::{PeerAddress, parse_peer_address};
+use zipnet_link::config::{PeerAddress, parse_peer_address};
 use zipnet_node::world::Address;
 
 /// The variable with the flags that an archive's systemd unit passes, and its first value.

@@ -25,7 +25,7 @@ pub(crate) mod risk;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 pub(crate) use self::order::Step;
 pub(crate) use self::protections::{Difference, Effect};

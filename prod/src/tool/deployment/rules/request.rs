@@ -4,8 +4,8 @@ use serde_json::Value;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
-use zipnet_node::config::{is_hidden, parse_peer, parse_peer_address};
-use zipnet_node::descriptor::{Unreadable, parse_statement};
+use zipnet_link::config::descriptor::{Unreadable, parse_statement};
+use zipnet_link::config::{is_hidden, parse_peer, parse_peer_address};
 
 use super::description::Description;
 use super::node::{Kind, Node, list_value};

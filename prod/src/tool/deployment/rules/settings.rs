@@ -10,8 +10,8 @@ use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
     GroupSize, KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST,
 };
+use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
-use zipnet_node::config::parse_duration;
 
 use super::node::Kind;
 

@@ -10,7 +10,7 @@ use zipnet_facts::deployment::{BUSY_HOURS, Load, send_delay_at};
 use zipnet_facts::variable::{KEY_LIFETIME, ROUND_PERIOD, SEND_DELAY};
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::Tuning;
-use zipnet_reports::words::counted_len;
+use zipnet_reports_format::words::counted_len;
 
 use super::description::Description;
 use super::node::Kind;

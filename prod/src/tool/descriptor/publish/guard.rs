@@ -8,14 +8,14 @@ use tokio::sync::watch;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::{LogId, PeerId};
 use zipnet_core::wire::message::Record;
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
-use zipnet_node::descriptor::Descriptor;
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
+use zipnet_process::terminal;
 use zipnet_transport::network::QuicLink;
 
 use super::POLL;
 use crate::error::{CliError, bail};
-use crate::terminal;
 use crate::tool::descriptor::adoption::adopt;
 use crate::tool::descriptor::changes::statement_risks;
 

@@ -11,7 +11,8 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_link::config::descriptor::{history_text, statement_text};
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
+use zipnet_process::terminal;
 use zipnet_reader::layout::history_name;
 
 use super::Publication;
@@ -19,11 +20,11 @@ use super::guard::RECORDS;
 use super::served_history::{self, ServedHistory, includes};
 use super::term_end::SeenRecords;
 use crate::error::{CliError, Context as _};
+use crate::files;
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::history::draft::{HistoryDraft, read_if_present};
 use crate::tool::descriptor::sign::Key;
 use crate::tool::shell::word;
-use crate::{files, terminal};
 
 /// What the publication of one statement does to its operator's history.
 pub(super) struct HistoryUpdate<'a> {

@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, parse_history};
-use zipnet_node::node::Handle;
+use zipnet_link::control::Handle;
 use zipnet_reader::layout::{INDEX, history_name};
 use zipnet_reader::{Downloader, FetchError, Limits};
 

@@ -5,11 +5,11 @@ use std::path::Path;
 use serde_json::{Value, json};
 use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::legacy::StoredRecord;
-use zipnet_node::config::Build;
+use zipnet_link::config::Build;
+use zipnet_process::terminal;
 use zipnet_world::migration;
 
 use crate::error::Outcome;
-use crate::terminal;
 use crate::tool::records::message::{json_line, shown, slot};
 
 /// Prints the records. The server need not run.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use zipnet_reports::idle::Meter;
+use zipnet_reports_format::run::idle::Meter;
 
 use super::usage::{self, COUNTERS};
 use crate::tool::node::page;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use zipnet_reports::words::counted_len;
+use zipnet_reports_format::words::counted_len;
 
 use super::Shape;
 use super::activity::{Activity, Counted};

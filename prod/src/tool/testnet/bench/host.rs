@@ -13,7 +13,7 @@ use zipnet_link::config::{Build, Config};
 use zipnet_link::connection::transport::{Address, Link, LinkError};
 use zipnet_link::event::Event;
 use zipnet_link::host::{Host, lock};
-use zipnet_reports::remembered::Remembering;
+use zipnet_properties::remembered::Remembering;
 use zipnet_transport::folder::StateFolder;
 use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
 use zipnet_transport::runtime::Runtime;

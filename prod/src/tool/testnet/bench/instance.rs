@@ -11,16 +11,15 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, INSTANCE, KEY_LIFETIME, RELAY_OF, RELAYS, SECRET};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::config::tuning::ROUND_DEADLINE;
-use zipnet_reports::words::counted_len;
+use zipnet_process::terminal;
+use zipnet_reports_format::words::counted_len;
 
-use super::Shape;
 use super::cost::AGGREGATOR;
 use super::generator::Generator;
-use super::host;
 use super::rounds::{Rounds, Step};
 use super::synthetic::SyntheticRelay;
+use super::{Shape, host};
 use crate::error::CliError;
-use crate::terminal;
 use crate::tool::node::page;
 use crate::tool::testnet::processes::{Network, Node};
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use clap::{ArgMatches, Command};
 use serde::Serialize;
 use tokio::time::MissedTickBehavior;
+use zipnet_process::{flags, terminal};
 use zipnet_world::world::random;
 
 use super::growth::{Usage, Watch};
@@ -15,7 +16,6 @@ use super::ledger::{Ledger, MESSAGE, outcomes_text};
 use super::rounds::Rounds;
 use super::{Interrupt, Shape, count, count_option, report, time, time_option, unless_interrupted};
 use crate::error::{CliError, Outcome};
-use crate::{flags, terminal};
 
 /// How often memory and open files are sampled.
 const SAMPLE: Duration = Duration::from_secs(2);

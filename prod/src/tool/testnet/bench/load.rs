@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use clap::{Arg, ArgMatches, Command};
 use tokio::time::sleep;
-use zipnet_reports::idle::MARGIN;
-use zipnet_reports::words::counted_len;
+use zipnet_process::{flags, terminal};
+use zipnet_reports_format::run::idle::MARGIN;
+use zipnet_reports_format::words::counted_len;
 
 use super::activity::{Counted, Source, Watch};
 use super::cost::{AGGREGATOR, Cost, GENERATOR, Window};
@@ -25,7 +26,6 @@ use super::{
 };
 use crate::error::{CliError, Outcome};
 use crate::tool::testnet::processes::Node;
-use crate::{flags, terminal};
 
 /// The most rounds in which the nodes' own counters are read, before the timed ones.
 const COUNTED_ROUNDS: usize = 3;

@@ -18,6 +18,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::fold::Fold;
+use zipnet_process::terminal;
 use zipnet_transport::network::{bind_socket, tls};
 use zipnet_transport::system::random;
 
@@ -26,7 +27,6 @@ use super::generator::CONNECTING_MAX;
 use super::usage::{cpu_time, resident_kib};
 use super::workers::{Workers, bind_client};
 use crate::error::{CliError, Context as _, Outcome};
-use crate::terminal;
 
 /// The hidden subcommand that runs the server.
 pub(super) const COMMAND: &str = "bare-quinn";

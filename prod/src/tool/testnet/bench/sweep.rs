@@ -11,13 +11,14 @@ use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_link::config::parameter_settings;
+use zipnet_process::flags;
 use zipnet_reports::chart::{self, Axis, Chart, Curve, Point};
 
 use super::cost::{AGGREGATOR, BARE_QUINN, Cost};
 use super::{Interrupt, Shape, count_option, load, print, unless_interrupted};
 use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::files;
 use crate::tool::testnet::processes::bin_dir;
-use crate::{files, flags};
 
 pub(super) fn command() -> Command {
     let list = |name, least, default, help| {

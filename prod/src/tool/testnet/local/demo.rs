@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use zipnet_core::layout::params::RoundParams;
+use zipnet_process::admin::{self, PENDING, Published};
 
-use crate::admin::{self, PENDING, Published};
 use crate::tool::node::order_with;
 
 /// What the clients of a local instance send.

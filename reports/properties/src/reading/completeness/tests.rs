@@ -1,5 +1,6 @@
 use super::*;
 use crate::Start;
+use crate::observation::{Fault, Setting};
 use crate::sample::{configured, opened, peer, record, subject};
 
 const WAIT: Duration = Duration::from_secs(45);
@@ -8,9 +9,9 @@ const WAIT: Duration = Duration::from_secs(45);
 fn a_fault_excuses_only_the_records_that_the_servers_dropped_meanwhile() {
     let mut run = Run::new();
     run.rounds(10);
-    run.see("aggregator", Seen::Hindered { over: false });
+    run.see("aggregator", Seen::Fault(Fault::Changed { over: false }));
     run.rounds(20);
-    run.see("aggregator", Seen::Hindered { over: true });
+    run.see("aggregator", Seen::Fault(Fault::Changed { over: true }));
     run.rounds(20);
 
     for (missing, holds) in [(5, false), (15, true), (29, false), (40, false)] {
@@ -132,7 +133,7 @@ impl Run {
             part.history = Some(Duration::MAX);
         }
         self.see(name, Seen::Started(start));
-        self.see(name, Seen::Configured(&config));
+        self.see(name, Seen::Setting(Setting::Config(&config)));
     }
 
     fn rounds(&mut self, count: u64) {

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_reports::RunResult;
-use zipnet_reports::delivery::{Delivery, Verdicts};
+use zipnet_reports_format::RunResult;
+use zipnet_reports_format::delivery::{Delivery, Verdicts};
 use zipnet_scenarios_format::words::{Layout, Word as _};
 
 /// The length of every message: the most that a slot holds.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use console::{Key, Style};
 use regex_lite::Regex;
 use zipnet_reports::events::{Event, Events, Fate, Focus, Message};
-use zipnet_reports::words::{printable, shortened};
-use zipnet_reports::{Failure, Seconds};
+use zipnet_reports_format::words::{printable, shortened};
+use zipnet_reports_format::{Failure, Seconds};
 
 use crate::inspect::query::pattern;
 

@@ -8,7 +8,7 @@ use std::io::{self, Write};
 use prost::Message;
 use zipnet_reports::events::{Event, Events, Fate};
 use zipnet_reports::timeline::{self, Track};
-use zipnet_reports::words::{printable, shortened};
+use zipnet_reports_format::words::{printable, shortened};
 
 // The values of `TrackEvent.Type`.
 const SLICE_BEGIN: i32 = 1;

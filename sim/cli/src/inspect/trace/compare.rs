@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 use zipnet_reports::events::Event;
-use zipnet_reports::trace::Trace;
-use zipnet_reports::words::counted_len;
-use zipnet_reports::{RunResult, Seconds};
+use zipnet_reports_format::trace::Trace;
+use zipnet_reports_format::words::counted_len;
+use zipnet_reports_format::{RunResult, Seconds};
 
 use crate::sweep::one;
 

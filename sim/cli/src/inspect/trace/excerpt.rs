@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zipnet_facts::Level;
 use zipnet_reports::events::{Event, Events};
-use zipnet_reports::{Failure, RunResult};
+use zipnet_reports_format::{Failure, RunResult};
 use zipnet_sim_engine::fold_repeats;
 
 use super::{causal_chain, split_after_time};

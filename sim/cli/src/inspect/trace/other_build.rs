@@ -2,7 +2,7 @@
 //! are used.
 
 use zipnet_reports::cluster::Alike;
-use zipnet_reports::{Build, Exit, RunResult};
+use zipnet_reports_format::{Build, Exit, RunResult};
 use zipnet_scenarios_format::tuning;
 use zipnet_sim_world::chance;
 

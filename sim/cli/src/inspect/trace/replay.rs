@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use zipnet_reports::events::Events;
-use zipnet_reports::trace::{Header, Trace, TraceError};
-use zipnet_reports::{Exit, RunResult, Seconds};
+use zipnet_reports_format::trace::{Header, Trace, TraceError};
+use zipnet_reports_format::{Exit, RunResult, Seconds};
 use zipnet_sim_node::defect::Defect;
 
 use super::{compare, conclude, introduce, lines, other_build, read, somewhere, warn_of_damage};

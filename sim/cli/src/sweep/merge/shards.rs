@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zipnet_reports::{
+use zipnet_reports_format::{
     Counts, Exit, Line, Measured, Mode, RunResult, ScenarioResult, Seen, StepOutcome, SweepResult, Verdict,
     input,
 };
@@ -55,7 +55,7 @@ pub(super) fn read(file: &Path) -> Result<(Vec<Shard>, Option<Unfinished>), (Exi
                 shards.push(Shard { place, mode, runs, scenarios, sweep: *sweep });
             }
             // A line that ends within a number is a syntax error at its last column.
-            Err(zipnet_reports::LineError::Invalid { reason })
+            Err(zipnet_reports_format::LineError::Invalid { reason })
                 if reason.is_eof()
                     || reason.is_syntax() && line.ends_with('.') && reason.column() == line.len() =>
             {

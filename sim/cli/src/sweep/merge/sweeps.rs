@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_reports::Plan;
+use zipnet_reports_format::Plan;
 
 use super::shards::Shard;
 use crate::sweep::selection::Selected;

@@ -1,7 +1,7 @@
 //! Decides whether the runs of a mutant notice its mistake.
 
-use zipnet_reports::mutation::{MutantOutcome, MutantResult};
-use zipnet_reports::{Items, RunResult, Verdict};
+use zipnet_reports_format::mutation::{MutantOutcome, MutantResult};
+use zipnet_reports_format::{Items, RunResult, Verdict};
 use zipnet_scenarios_format::{Diagnostic, Scenario};
 use zipnet_sim_engine::NO_MATCH;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_facts::variable::COMMITTEE_SECRET;
-use zipnet_reports::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
+use zipnet_reports_format::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
 use zipnet_scenarios_format::scenario::Step;

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use zipnet_reports::RunResult;
+use zipnet_reports_format::RunResult;
 
 /// The runs that are under way or wait to be printed, in the order in which they began.
 #[derive(Debug, Default)]

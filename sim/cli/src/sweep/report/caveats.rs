@@ -5,9 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_reports::mutation::{MutatedStep, Need};
-use zipnet_reports::words::{counted, one_line};
-use zipnet_reports::{Caveat, Unchecked, Verdict};
+use zipnet_reports_format::mutation::{MutatedStep, Need};
+use zipnet_reports_format::words::{counted, one_line};
+use zipnet_reports_format::{Caveat, Unchecked, Verdict};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::{DeclaredLeftover, Step};

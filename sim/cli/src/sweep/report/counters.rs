@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_reports::idle::MARGIN;
-use zipnet_reports::{Counts, RunResult, Seconds};
+use zipnet_reports_format::run::idle::MARGIN;
+use zipnet_reports_format::{Counts, RunResult, Seconds};
 
 /// The totals over the runs of a scenario.
 #[derive(Debug, Default)]
@@ -102,7 +102,7 @@ impl core::fmt::Display for Sums {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_reports::Verdict;
+    use zipnet_reports_format::Verdict;
 
     use super::*;
     use crate::sweep::tests::result;

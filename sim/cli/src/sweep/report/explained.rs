@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_reports::RunResult;
 use zipnet_reports::cluster::Alike;
 use zipnet_reports::report::leftovers;
+use zipnet_reports_format::RunResult;
 
 /// The most variations of one cluster that are printed for a scenario.
 const VARIATIONS_MAX: usize = 3;
@@ -58,7 +58,7 @@ impl Explained {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_reports::NOTHING_LEFT_BEHIND;
+    use zipnet_reports_format::NOTHING_LEFT_BEHIND;
 
     use super::*;
     use crate::sweep::tests::failed;

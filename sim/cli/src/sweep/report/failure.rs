@@ -1,8 +1,8 @@
 //! Describes a run that failed or crashed.
 
 use zipnet_reports::report::in_short;
-use zipnet_reports::words::{one_line, printable};
-use zipnet_reports::{NOTHING_LEFT_BEHIND, RunResult, Verdict};
+use zipnet_reports_format::words::{one_line, printable};
+use zipnet_reports_format::{NOTHING_LEFT_BEHIND, RunResult, Verdict};
 
 use super::lines::{INDENT, verbatim};
 use crate::sweep::process::Broken;

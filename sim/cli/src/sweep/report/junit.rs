@@ -1,15 +1,14 @@
 //! A scenario as a JUnit test suite, with a case for each seed.
 
-use zipnet_reports::Outcome as CaseOutcome;
-use zipnet_reports::words::{counted, one_line};
-use zipnet_reports::{Case, Finding, RunResult, Seconds, Suite, Verdict};
+use zipnet_reports::{Case, Outcome as CaseOutcome, Suite};
+use zipnet_reports_format::words::{counted, one_line};
+use zipnet_reports_format::{Finding, RunResult, Seconds, Verdict};
 
 use super::failure;
-use crate::sweep::Options;
 use crate::sweep::judge::{Judgement, skipped_checks};
 use crate::sweep::process::Broken;
 use crate::sweep::task::Task;
-use crate::sweep::traces;
+use crate::sweep::{Options, traces};
 
 /// The test suite of a scenario.
 pub(super) fn suite(task: &Task, judgement: &Judgement, options: &Options) -> Suite {

@@ -1,8 +1,8 @@
 //! The columns of a sweep's output: a label, a time, a name and a count.
 
 use console::{Style, measure_text_width};
-use zipnet_reports::words::printable;
-use zipnet_reports::{Exit, Seconds};
+use zipnet_reports_format::words::printable;
+use zipnet_reports_format::{Exit, Seconds};
 
 use crate::ui::terminal;
 
@@ -122,7 +122,7 @@ pub(super) fn clock(time: Seconds) -> String {
 
 /// `4.2s`, `1m05s`, `2h10m`: as flags take it.
 pub(super) fn short_time(time: Seconds) -> String {
-    zipnet_reports::words::time(time).replace(' ', "")
+    zipnet_reports_format::words::time(time).replace(' ', "")
 }
 
 #[cfg(test)]

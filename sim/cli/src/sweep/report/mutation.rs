@@ -1,8 +1,8 @@
 //! Prints what `--mutate` has found.
 
-use zipnet_reports::Seconds;
-use zipnet_reports::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
-use zipnet_reports::words::{counted, counted_len};
+use zipnet_reports_format::Seconds;
+use zipnet_reports_format::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
+use zipnet_reports_format::words::{counted, counted_len};
 
 use super::lines::{INDENT, short_time, verbatim};
 use crate::ui::terminal;

@@ -1,8 +1,8 @@
 //! Prints what a pass does not cover. Without `--verbose`, it leaves out what needs no action.
 
-use zipnet_reports::Caveat;
 use zipnet_reports::report::{CaveatGroup, NAMED_MAX, NOT_COVERED};
-use zipnet_reports::words::counted_len;
+use zipnet_reports_format::Caveat;
+use zipnet_reports_format::words::counted_len;
 
 use super::lines::Layout;
 
@@ -62,7 +62,8 @@ pub(super) fn describe<'a>(
 
 #[cfg(test)]
 mod tests {
-    use zipnet_reports::{Line, Report, ScenarioResult};
+    use zipnet_reports::Report;
+    use zipnet_reports_format::{Line, ScenarioResult};
 
     use super::*;
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use zipnet_reports::cluster::{Alike, Example};
 use zipnet_reports::events::Events;
-use zipnet_reports::trace::Trace;
-use zipnet_reports::{Report, RunResult, report};
+use zipnet_reports::{Report, report};
+use zipnet_reports_format::RunResult;
+use zipnet_reports_format::trace::Trace;
 
-use crate::sweep::Options;
 use crate::sweep::process::{self, Fence, Job};
 use crate::sweep::task::Task;
-use crate::sweep::traces;
+use crate::sweep::{Options, traces};
 
 /// How many clusters get a page for their smallest run. Each takes up to several megabytes.
 const VIEWERS_MAX: usize = 20;

@@ -75,7 +75,7 @@ impl Progress {
             state.set_pos(position.done);
         });
         self.bar.set_prefix(Label::Running.plain());
-        self.bar.set_message(format!("{text}: {}", zipnet_reports::words::printable(current)));
+        self.bar.set_message(format!("{text}: {}", zipnet_reports_format::words::printable(current)));
     }
 
     /// Takes the bar off the screen while something else is printed.

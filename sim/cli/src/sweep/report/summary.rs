@@ -1,7 +1,7 @@
 //! The counts of a scenario and of a whole sweep, as they are printed.
 
-use zipnet_reports::words::counted;
-use zipnet_reports::{Exit, RunResult, Seconds, Verdict};
+use zipnet_reports_format::words::counted;
+use zipnet_reports_format::{Exit, RunResult, Seconds, Verdict};
 use zipnet_sim_world::util::count;
 
 use super::lines::short_time;

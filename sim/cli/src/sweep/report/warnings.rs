@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_reports::words::counted_len;
-use zipnet_reports::{Item, RunResult};
+use zipnet_reports_format::words::counted_len;
+use zipnet_reports_format::{Item, RunResult};
 
 /// Each kind of warning once, in the words of the first run that has it.
 pub(super) fn of(results: &[&RunResult]) -> Vec<String> {
@@ -34,7 +34,7 @@ pub(super) fn of_items(items: &[Item]) -> impl Iterator<Item = String> {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_reports::Verdict;
+    use zipnet_reports_format::Verdict;
 
     use super::*;
     use crate::sweep::tests::result;

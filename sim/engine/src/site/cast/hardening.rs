@@ -19,8 +19,8 @@ use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
     SERVERS, UNIVERSE,
 };
-use zipnet_node::config::ClientList;
-use zipnet_node::descriptor::{ClientSettings, Descriptor};
+use zipnet_link::config::ClientList;
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Floors;

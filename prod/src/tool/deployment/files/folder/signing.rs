@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::{parse_statement, statement_text};
+use zipnet_link::config::descriptor::{parse_statement, statement_text};
 
 use super::Deployment;
 use crate::error::{CliError, bail};

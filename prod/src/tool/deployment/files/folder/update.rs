@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, MAX_ABSENT, SECRET, SEND_DELAY};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::{Deployment, inheritance};
 use crate::error::{CliError, Context as _};
 use crate::tool::deployment::files::node_folder::APPLIED;
 use crate::tool::deployment::files::report::{Report, progress};
-use crate::tool::deployment::files::statements;
-use crate::tool::deployment::files::upgrade;
 use crate::tool::deployment::files::writes::Mode;
+use crate::tool::deployment::files::{statements, upgrade};
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::derive::Derivation;
 use crate::tool::deployment::rules::description::{Description, file};

@@ -6,11 +6,11 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use zipnet_facts::variable::{COMMITTEE_SECRET, DESCRIPTOR, SECRET, STATE_DIR};
+use zipnet_process::terminal;
 
 use super::machine::{Machine, Service};
 use super::source::{PUBLIC, SECRETS};
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal;
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::secret::fresh_secret;

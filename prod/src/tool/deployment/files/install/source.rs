@@ -8,8 +8,8 @@ use zipnet_facts::variable::{
     ALLOWED_CLIENTS, ALLOWED_SERVERS, COLLATERAL, COMMITTEE_SECRET_FILE, DESCRIPTOR, MANIFEST, SECRET_FILE,
     STATE_DIR,
 };
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::connection::offer;
-use zipnet_node::descriptor::Descriptor;
 
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::node_folder::{

@@ -15,11 +15,11 @@ use std::{iter, thread};
 
 use serde::{Deserialize, Serialize};
 use zipnet_input::FILE_BYTES_MAX;
+use zipnet_process::terminal;
 use zipnet_transport::folder::sync;
 
 use super::{Changes, Mode};
 use crate::error::{CliError, Context as _, bail};
-use crate::terminal;
 use crate::tool::deployment::files::report::progress;
 use crate::tool::signals;
 

@@ -3,7 +3,7 @@
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::types::id::PeerId;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::Description;
 use super::merge::address_key;

@@ -12,10 +12,8 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::formats::{DEPLOYMENT, DESCRIPTOR};
 use zipnet_facts::pasted;
-use zipnet_link::config::descriptor::ClientSettings;
-use zipnet_node::config::Warning;
-use zipnet_node::config::parse_peer;
-use zipnet_node::descriptor::{Descriptor, parse_statement, statement_line};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor, parse_statement, statement_line};
+use zipnet_link::config::{Warning, parse_peer};
 
 use super::{Description, Removal};
 use crate::tool::deployment::rules::error::Error;

@@ -137,7 +137,7 @@ impl Description {
             of("operators").operators.statements().cloned().collect(),
             of("min_operators").operators.min_operators(),
         );
-        self.set_descriptor(zipnet_node::descriptor::Descriptor {
+        self.set_descriptor(zipnet_link::config::descriptor::Descriptor {
             operators: Operators::new(self.planned.instance().clone(), statements, Some(floor), &Strict)?,
             universe: of("universe").universe.clone(),
             params: of("parameters").params,

@@ -2,7 +2,7 @@
 
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::Operators;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::risk::{Risk, Turnover};
 use crate::tool::descriptor::changes;

@@ -1,7 +1,7 @@
 //! Spells out what a plan abbreviates or leaves out, for an operator who has no file to read.
 
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
-use zipnet_reports::words::counted_len;
+use zipnet_reports_format::words::counted_len;
 
 use crate::tool::deployment::rules::description::{Description, PENDING, PRIVATE};
 use crate::tool::deployment::rules::node::Kind;

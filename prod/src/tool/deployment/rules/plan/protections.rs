@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{Policy, Reload};
-use zipnet_node::config::READER_PREFIX;
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::READER_PREFIX;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::operators;
 use super::risk::Risk;

@@ -1,6 +1,6 @@
 //! Continues from a description that another operator may have written.
 
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
 
 use super::agreement::{self, Change};
 use super::operators::turnover;

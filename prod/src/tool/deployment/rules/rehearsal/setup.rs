@@ -10,8 +10,8 @@ use zipnet_facts::variable::{
     RELAYS, SEND_DELAY,
 };
 use zipnet_facts::{VARIABLES, Variable};
-use zipnet_node::config::{parameter_settings, parse_duration};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::{parameter_settings, parse_duration};
 
 use super::State;
 use super::toml::{list, quoted};

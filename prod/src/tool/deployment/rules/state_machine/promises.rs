@@ -11,8 +11,8 @@ use zipnet_facts::variable::{
     ADVERTISE, AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, KEY_LIFETIME, LISTEN, MAX_ABSENT,
     MIN_PARTICIPANTS, RELAYS, SEND_DELAY,
 };
-use zipnet_node::config::{ClientList, PeerAddress, parse_client_list, parse_duration, parse_peer_addresses};
-use zipnet_node::descriptor::Descriptor;
+use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::{ClientList, PeerAddress, parse_client_list, parse_duration, parse_peer_addresses};
 
 use super::party::{Flags, Party};
 use crate::tool::deployment::rules::node::Kind;

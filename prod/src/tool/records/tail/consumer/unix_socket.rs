@@ -8,8 +8,7 @@ use nix::libc::{self, STDOUT_FILENO};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{SockType, UnixAddr, getsockname, getsockopt, sockopt};
 use rustix::fs::{Stat, fstat};
-
-use crate::terminal;
+use zipnet_process::terminal;
 
 /// Whether standard output is such a socket, and reports its queue.
 pub(super) fn is_stdout() -> bool {
