@@ -310,13 +310,16 @@ impl Handle {
         pause: impl Future<Output = ()>,
         checks: &impl Checks,
     ) -> Option<Result<Option<String>, NoRemoval>> {
-        let check = |view: &View| may_retire(&view.removal(dead.unwrap_or(view.me), dead.is_some()), checks);
-        let first = check(&self.view().await?);
+        let check = |view: &View| {
+            let removal = view.server()?.removal(dead.unwrap_or(view.common().me), dead.is_some());
+            Some(may_retire(&removal, checks))
+        };
+        let first = check(&self.view().await?)?;
         if first.is_err() {
             return Some(first);
         }
         pause.await;
-        let second = check(&self.view().await?);
+        let second = check(&self.view().await?)?;
         if second.is_ok() {
             self.send(dead.map_or(Control::Retire, Control::RetireDead));
         }

@@ -401,7 +401,7 @@ impl<H: Host> Endpoint<H> {
         let Some(control) = driver.control(self, control) else { return };
         match control {
             Control::Stop => self.stop(driver),
-            Control::View(reply) => drop(reply.send(self.view(driver))),
+            Control::View(reply) => drop(reply.send(driver.view(self, self.host.now()))),
             Control::JudgeBy { gate, reply } => drop(reply.send(self.judge_by(driver, gate))),
             Control::Statement { statement, reply } => {
                 self.offer_statement(*statement).map(|taken| reply.send(taken));

@@ -1,10 +1,8 @@
 //! A node's status, as a table and as data, with the causes of stalled rounds.
 //!
-//! Each driver builds a [`NodeView`] of its role, which the node publishes as a flat [`View`]. [`Status::of`] is a pure
-//! function of that.
+//! Each driver builds the [`View`] of its role. [`Status::of`] is a pure function of that.
 //!
 //! - `server`, `aggregator`, `relay`, `client`, `reader`: the state of each role; `common`, `round`: what they share
-//! - `node_view`: the conversions; `view`: the flat form
 //! - `readiness`: what a node must have seen in order to be ready
 //! - `cause`: why rounds do not finish; `notes`, `damage`: other warnings; `anonymity`: what protects a message
 //! - `standing`: a client's status in one word, for a member's page
@@ -21,7 +19,6 @@ mod common;
 mod damage;
 mod history;
 pub mod news;
-mod node_view;
 mod nodes;
 mod notes;
 pub mod own_rounds;
@@ -29,6 +26,8 @@ mod reader;
 mod readiness;
 mod relay;
 mod round;
+#[cfg(test)]
+mod sample;
 mod server;
 mod standing;
 mod table;
@@ -38,7 +37,7 @@ mod view;
 
 use core::fmt;
 use core::time::Duration;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::layout::params::RoundParams;
@@ -48,23 +47,23 @@ use zipnet_facts::fact::Name;
 
 pub use self::aggregator::AggregatorView;
 use self::anonymity::anonymity;
+pub use self::cause::Cause;
 pub(crate) use self::cause::diagnose;
 use self::cause::text::names;
-pub use self::cause::{Cause, causes};
 pub use self::client::{Attendance, ClientView, Declined, Floors, RoutingView};
 pub use self::common::CommonView;
 pub use self::damage::RecentDamage;
 pub use self::history::{HistoryStatus, RoundRange};
-pub use self::node_view::NodeView;
 pub use self::nodes::{NodeStatus, Nodes};
 use self::notes::notes;
 pub(crate) use self::notes::start_ahead_of_log;
 pub use self::reader::ReaderView;
+pub use self::readiness::causes;
 pub use self::relay::RelayView;
 pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};
 pub use self::server::{Admission, AggregatorChoice, ConsensusView, Exclusions, ServerView};
 pub use self::standing::Standing;
-pub use self::view::{Relaying, View};
+pub use self::view::View;
 use crate::committee::members::ServerState;
 
 /// A cause or a note.
@@ -234,32 +233,29 @@ impl ServerStatus {
     /// The table of servers in the status of this view.
     #[must_use]
     pub fn table(view: &View) -> Vec<Self> {
-        let mut all: BTreeSet<PeerId> = view.known_servers().collect();
-        all.extend(view.servers.keys());
+        let server = view.server();
+        let mut all = view.known_servers();
+        all.extend(server.iter().flat_map(|server| server.servers.keys()));
         let servers = all.iter().map(|peer| Self {
             server: peer.short(),
             peer: peer.to_string(),
-            leader: view.leader == Some(*peer),
-            vote: Name::Borrowed(if view.old_disks.contains(peer) {
-                "old-disk"
-            } else if view.voters.contains(peer) {
-                "voter"
-            } else if view.learners.contains(peer) {
-                "learner"
-            } else if view.role == Role::Server {
-                "none"
-            } else {
-                "unknown"
+            leader: view.leader() == Some(*peer),
+            vote: Name::Borrowed(match server.map(|server| &server.consensus) {
+                Some(consensus) if consensus.old_disks.contains(peer) => "old-disk",
+                Some(consensus) if consensus.voters.contains(peer) => "voter",
+                Some(consensus) if consensus.learners.contains(peer) => "learner",
+                Some(_) => "none",
+                None => "unknown",
             }),
-            standing: Name::Borrowed(match view.servers.get(peer) {
+            standing: Name::Borrowed(match server.and_then(|server| server.servers.get(peer)) {
                 Some(ServerState::Registered) => "registered",
                 Some(ServerState::Departed) => "departed",
                 Some(ServerState::Leaving) => "leaving",
                 Some(ServerState::Retired) => "retired",
                 None => "unknown",
             }),
-            linked: view.answers(peer),
-            in_roster: view.roster.contains(peer),
+            linked: view.reaches(peer),
+            in_roster: view.roster().contains(peer),
         });
         servers.collect()
     }
@@ -269,60 +265,52 @@ impl Status {
     /// Derives the status from a view.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        let node = NodeView::from(view);
-        let notes = notes(&node);
-        let causes: Vec<_> = readiness::causes(&node).iter().map(Diagnostic::of).collect();
-        let is_client = matches!(node, NodeView::Client(_));
+        let (common, server, client) = (view.common(), view.server(), view.client());
+        let Progress { uptime, finalized, finalized_count, .. } = common.progress;
+        let causes: Vec<_> = causes(view).iter().map(Diagnostic::of).collect();
+        let refusals = server.iter().flat_map(|server| &server.exclusions.refusals);
+        let pending = server.iter().flat_map(|server| &server.admission.pending);
         Self {
-            instance: view.instance.clone(),
-            parameters: view.params,
-            peer: view.me.to_string(),
-            role: Name::Borrowed(match view.relaying {
-                Some(_) => "relay",
-                None if view.reads => "reader",
-                None => view.role.name(),
+            instance: common.instance.clone(),
+            parameters: common.params,
+            peer: common.me.to_string(),
+            role: Name::Borrowed(match view {
+                View::Relay(_) => "relay",
+                View::Reader(_) => "reader",
+                _ => view.role().name(),
             }),
             ready: causes.is_empty(),
             causes,
-            notes,
-            anonymity: anonymity(&node),
-            uptime_s: view.uptime.as_secs(),
-            group: view.group.map(|group| group.to_string()),
-            log: view.log.map(|log| log.to_string()),
-            members_settled: view.members_settled,
-            votes: view.votes,
-            leader: view.leader.map(|leader| leader.short()),
-            leader_active: view.is_leader_active,
+            notes: notes(view),
+            anonymity: anonymity(view),
+            uptime_s: uptime.as_secs(),
+            group: server.and_then(|server| server.group).map(|group| group.to_string()),
+            log: view.log().map(|log| log.to_string()),
+            members_settled: server.is_none_or(|server| server.consensus.is_settled),
+            votes: server.is_some_and(|server| server.consensus.has_vote),
+            leader: view.leader().map(|leader| leader.short()),
+            leader_active: server.is_some_and(|server| server.consensus.is_leader_active),
             servers: ServerStatus::table(view),
-            evidence: view.evidence.iter().map(EvidenceStatus::of).collect(),
-            aggregator: view.aggregator.map(|aggregator| aggregator.short()),
-            clients: view.clients,
-            refusals: view
-                .refusals
-                .iter()
-                .map(|(server, clients)| (server.to_string(), clients.len()))
-                .collect(),
-            min_participants: view.min_participants,
-            listed_clients: view.listed_clients,
-            max_absent: view.max_absent,
-            pending_clients: view
-                .admission
-                .pending
-                .iter()
-                .map(|(client, is_present)| (client.to_string(), *is_present))
-                .collect(),
-            rounds_in_a_row: is_client.then_some(view.rounds_in_a_row),
-            send_delay: is_client.then_some(view.send_delay),
-            min_servers: view.min_servers,
-            open_round: view.open.as_ref().map(|open| open.round.0),
-            awaits: node.round().and_then(|round| awaited(round, view.aggregator)),
-            history: view.history.clone(),
-            route: view.path.map(|path| Name::Borrowed(path.route.name())),
-            round_trip_ms: view.path.and_then(|path| path.round_trip.as_millis().try_into().ok()),
-            finalized_count: view.finalized_count,
-            finalized_round: view.finalized.map(|finalized| finalized.round.0),
-            finalized_participants: view.finalized.map(|finalized| finalized.participants),
-            finalized_age_s: view.finalized.map(|finalized| finalized.age.as_secs()),
+            evidence: common.evidence.iter().map(EvidenceStatus::of).collect(),
+            aggregator: common.aggregator.map(|aggregator| aggregator.short()),
+            clients: view.clients(),
+            refusals: refusals.map(|(server, clients)| (server.to_string(), clients.len())).collect(),
+            min_participants: view.min_participants(),
+            listed_clients: server.and_then(|server| server.listed_clients),
+            max_absent: server.and_then(|server| server.max_absent),
+            pending_clients: pending.map(|(client, is_present)| (client.to_string(), *is_present)).collect(),
+            rounds_in_a_row: client.map(|client| client.rounds_in_a_row),
+            send_delay: client.map(|client| client.send_delay),
+            min_servers: server.and_then(|server| server.min_servers),
+            open_round: view.round().and_then(|round| round.open.as_ref()).map(|open| open.round.0),
+            awaits: view.round().and_then(|round| awaited(round, common.aggregator)),
+            history: view.aggregator().and_then(|aggregator| aggregator.history.clone()),
+            route: common.path.map(|path| Name::Borrowed(path.route.name())),
+            round_trip_ms: common.path.and_then(|path| path.round_trip.as_millis().try_into().ok()),
+            finalized_count,
+            finalized_round: finalized.map(|finalized| finalized.round.0),
+            finalized_participants: finalized.map(|finalized| finalized.participants),
+            finalized_age_s: finalized.map(|finalized| finalized.age.as_secs()),
         }
     }
 

@@ -29,9 +29,7 @@ use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake
 use zipnet_link::endpoint::{Entry, Gone, Mailbox, RESEND, Startup, Written};
 use zipnet_link::event::Event;
 use zipnet_link::host::{Conn, Host};
-use zipnet_link::status::{
-    AggregatorView, Awaits, NodeView, OpenRound, RecordView, RoundView, announced_repeat,
-};
+use zipnet_link::status::{AggregatorView, Awaits, OpenRound, RecordView, RoundView, View, announced_repeat};
 
 use self::history::{History, TaskResult};
 use crate::event::Observer;
@@ -243,7 +241,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
             Control::ShowCheckpoint(checkpoint, signature) => {
                 witness::send(node, &self.servers(), &checkpoint, signature)
             }
-            Control::Nodes(reply) => drop(reply.send(self.survey.nodes(node, &node.view(self), None))),
+            Control::Nodes(reply) => {
+                drop(reply.send(self.survey.nodes(node, &self.view(node, node.host.now()), None)))
+            }
             Control::ListClients(list) => {
                 self.allow_clients(&node.host, Arc::new(list.admitted()));
                 self.step(&node.host, Input::Tick);
@@ -477,7 +477,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
         self.runner.progress_since(node.started, now).is_stalled()
     }
 
-    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
+    fn view(&self, node: &Node<W, C>, now: Time) -> View {
         let (aggregator, params) = (&self.runner.machine, &node.own.params);
         let in_use = aggregator.registry().map(|_| node.own.peer).or(aggregator.stands_by_for());
         let linked: BTreeSet<_> = node.links.peers(Role::Server).collect();
@@ -487,7 +487,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             .map(|(record, digest, confirmed)| RecordView::with_params(params, record, digest, confirmed));
         let mut common = self.runner.common_view(node, in_use, now);
         common.warnings.extend(self.history.iter().flat_map(History::warnings));
-        Some(NodeView::Aggregator(AggregatorView {
+        View::Aggregator(AggregatorView {
             common,
             only_untrusted_servers: !linked.is_empty() && !aggregator.knows_server(),
             linked,
@@ -502,7 +502,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for AggregatorDriver<W, C> {
             records: records.collect(),
             with_client_list: node.peers_with_list(|lists| lists.clients, |peer| round.roster.contains(peer)),
             round,
-        }))
+        })
     }
 }
 

@@ -32,4 +32,7 @@ mod relay;
 mod sample;
 pub mod server;
 mod services;
+#[cfg(test)]
+#[path = "../../link/src/status/sample.rs"]
+mod view_sample;
 pub mod world;

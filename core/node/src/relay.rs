@@ -24,7 +24,7 @@ use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Entry, Mailbox, RESEND, Startup};
 use zipnet_link::host::{Conn, Host};
-use zipnet_link::status::{NodeView, RecordView, RelayView};
+use zipnet_link::status::{RecordView, RelayView, View};
 
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
@@ -285,12 +285,12 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<W, C> {
         self.runner.progress_since(node.started, now).is_stalled()
     }
 
-    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
+    fn view(&self, node: &Node<W, C>, now: Time) -> View {
         let relay = &self.runner.machine;
         let records = relay.records().map(|(record, digest, confirmed)| {
             RecordView::with_params(&node.own.params, record, digest, confirmed)
         });
-        Some(NodeView::Relay(RelayView {
+        View::Relay(RelayView {
             common: self.runner.common_view(node, relay.aggregator(), now),
             aggregators: node.uplinks.iter().map(|aggregator| aggregator.peer).collect(),
             unaccepted_by: relay.unaccepted_by().collect(),
@@ -299,6 +299,6 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for RelayDriver<W, C> {
             log: relay.log(),
             records: records.collect(),
             with_client_list: node.peers_with_list(|lists| lists.clients, |_| false),
-        }))
+        })
     }
 }

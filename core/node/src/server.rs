@@ -48,7 +48,7 @@ use zipnet_link::connection::admit::{ConnectionId, YIELDS_MAX};
 use zipnet_link::connection::frame::{Farewell, Frame, Refusal, Shortage};
 use zipnet_link::control::{Control, Controls, Exit, Made};
 use zipnet_link::endpoint::Mailbox;
-use zipnet_link::endpoint::driver::Driver;
+use zipnet_link::endpoint::driver::{Driver, Status};
 use zipnet_link::event::Event;
 use zipnet_link::host::{Conn, Host, lock};
 
@@ -305,9 +305,11 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Control::ShowCheckpoint(checkpoint, signature) => {
                 witness::send(node, &self.known_servers(), &checkpoint, signature)
             }
-            Control::Nodes(reply) => {
-                drop(reply.send(self.survey.nodes(node, &node.view(self), self.raft.state().applied)))
-            }
+            Control::Nodes(reply) => drop(reply.send(self.survey.nodes(
+                node,
+                &self.view(node, node.host.now()),
+                self.raft.state().applied,
+            ))),
             Control::Transfer { to, reply } => _ = reply.send(self.transfer_leadership(node, to)),
             Control::Clients { begins, reply } => {
                 let member = lock(&self.member);

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener};
 use zipnet_core::checks::Strict;
-use zipnet_core::types::id::{PeerId, Role, Round};
+use zipnet_core::types::id::{PeerId, Round};
 use zipnet_link::config::parse_peer;
 use zipnet_link::control::Handle;
 use zipnet_link::status::View;
@@ -139,10 +139,11 @@ async fn retire(State(state): State<AdminState>, RawQuery(query): RawQuery) -> R
 
 async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
     let handle = &state.observed.handle;
+    let Some(view) = handle.view().await else { return gone() };
+    let Some(server) = view.server() else { return refused("retire: only a server can do that") };
     // A server that has announced its retirement has waited for dead links already.
-    let is_announced =
-        |view: View| dead.is_none() && view.servers.get(&view.me) == Some(&ServerState::Leaving);
-    let pause = if handle.view().await.is_some_and(is_announced) { Duration::ZERO } else { DEAD_AFTER };
+    let is_announced = dead.is_none() && server.own_state() == Some(ServerState::Leaving);
+    let pause = if is_announced { Duration::ZERO } else { DEAD_AFTER };
     match handle.retire(dead, tokio::time::sleep(pause), &Strict).await {
         Some(Ok(advice)) => json(&serde_json::json!({ "advice": advice })),
         Some(Err(refusal)) => not_removed(refusal),
@@ -157,8 +158,8 @@ async fn leave(state: State<AdminState>, query: RawQuery) -> Response {
     if answer.status().is_success() {
         drop(tokio::spawn(async move {
             while let Some(view) = handle.view().await {
-                if matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired)) {
-                    tokio::time::sleep(view.announce_interval).await;
+                if is_retiring(&view) {
+                    tokio::time::sleep(view.common().announce_interval).await;
                     return handle.stop();
                 }
                 tokio::time::sleep(LEAVE_LOOK).await;
@@ -168,11 +169,17 @@ async fn leave(state: State<AdminState>, query: RawQuery) -> Response {
     answer
 }
 
+fn is_retiring(view: &View) -> bool {
+    matches!(
+        view.server().and_then(|server| server.own_state()),
+        Some(ServerState::Leaving | ServerState::Retired)
+    )
+}
+
 /// Whether the statements in force name this server, and it has not announced its retirement yet.
 async fn is_pinned(handle: &Handle) -> bool {
     let (Some(view), Some(known)) = (handle.view().await, handle.statements().await) else { return false };
-    !matches!(view.servers.get(&view.me), Some(ServerState::Leaving | ServerState::Retired))
-        && known.operators.pins(&BTreeSet::new()).servers.contains(&view.me)
+    !is_retiring(&view) && known.operators.pins(&BTreeSet::new()).servers.contains(&view.common().me)
 }
 
 async fn transfer(State(state): State<AdminState>, peer: Option<Segment<String>>) -> Response {
@@ -205,17 +212,17 @@ async fn approve(State(state): State<AdminState>, Segment(peer): Segment<String>
     };
     let handle = state.observed.handle.clone();
     let Some(view) = handle.view().await else { return gone() };
-    if view.role != Role::Server {
+    let Some(view) = view.server() else {
         return refused("approve an aggregator: only a server can do that");
-    }
-    if view.servers.contains_key(&peer) || peer == view.me {
+    };
+    if view.servers.contains_key(&peer) || peer == view.common.me {
         return refused(&format!("approve {}: that is a server of this committee", peer.short()));
     }
     handle.approve(peer);
     json(&serde_json::json!({
-        "aggregator": view.aggregator.map(|known| known.to_string()),
+        "aggregator": view.common.aggregator.map(|known| known.to_string()),
         "linked": view.linked.contains(&peer),
-        "listed": view.listed.contains(&peer),
+        "listed": view.aggregators.listed.contains(&peer),
     }))
 }
 
@@ -235,20 +242,20 @@ async fn refused_clients(State(state): State<AdminState>) -> Response {
         Ok(clients) => clients,
         Err(sentence) => return refused(&sentence),
     };
-    let Some(view) = state.observed.handle.view().await else { return gone() };
+    let Some(View::Server(view)) = state.observed.handle.view().await else { return gone() };
     let none = BTreeSet::new();
-    let own = view.refusals.get(&view.me).unwrap_or(&none);
+    let own = view.exclusions.refusals.get(&view.common.me).unwrap_or(&none);
     let clients: Vec<_> = clients
         .iter()
         .map(|client| {
             serde_json::json!({
                 "client": client.to_string(),
                 "refused": own.contains(client),
-                "registered": view.unrefused.contains(client),
+                "registered": view.exclusions.pending.contains(client),
             })
         })
         .collect();
-    json(&serde_json::json!({ "clients": clients, "most": view.refused_max }))
+    json(&serde_json::json!({ "clients": clients, "most": view.exclusions.quota }))
 }
 
 /// Refuses a client, or withdraws the refusal. A prefix of its peer id suffices if it is registered or on the list.

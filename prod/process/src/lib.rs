@@ -33,3 +33,6 @@ pub mod refusals;
 pub mod settings;
 pub mod terminal;
 pub mod usage;
+#[cfg(test)]
+#[path = "../../../core/link/src/status/sample.rs"]
+mod view_sample;

@@ -212,7 +212,8 @@ async fn plan(
 ) -> Response {
     let Some((view, _)) = observed.status().await else { return gone() };
     // The status page shows only a prefix of the aggregator's peer id.
-    let aggregator = view.aggregator.filter(|known| peer.len() >= 10 && known.to_string().starts_with(&peer));
+    let aggregator =
+        view.common().aggregator.filter(|known| peer.len() >= 10 && known.to_string().starts_with(&peer));
     let Some(peer) = parse_peer(&peer).or(aggregator) else {
         return (StatusCode::BAD_REQUEST, "invalid peer id\n").into_response();
     };
@@ -237,7 +238,7 @@ async fn plan(
 async fn records(State(observed): State<Observed>) -> Response {
     let Some((view, _)) = observed.status().await else { return gone() };
     let records: Vec<_> = view
-        .records
+        .records()
         .iter()
         .map(|record| {
             let servers: Vec<_> = record.servers.iter().map(ToString::to_string).collect();

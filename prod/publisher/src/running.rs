@@ -194,7 +194,7 @@ impl Running {
     pub(crate) async fn status(&self) -> Option<Status> {
         let view = self.handle.view().await?;
         let mut status = status::Status::of(&view);
-        status.notes.extend(just_joined(&status).filter(|_| !view.reads));
+        status.notes.extend(just_joined(&status).filter(|_| view.client().is_some()));
         Some(Status(status, Standing::of(&view)))
     }
 

@@ -184,7 +184,7 @@ impl Server {
     async fn releases(&self, count: usize) -> Vec<String> {
         let end = Instant::now() + PATIENCE;
         loop {
-            let evidence = self.task.handle.view().await.unwrap().evidence;
+            let evidence = self.task.handle.view().await.unwrap().common().evidence.clone();
             if evidence.len() == count {
                 return evidence.into_iter().map(|(_, result)| result.unwrap().release).collect();
             }

@@ -251,7 +251,7 @@ async fn rounds(syncs: Syncs, count: u64, middle: Middle) -> Court {
             // A stalled leader may have caused an election since the last round.
             let end = Instant::now() + PATIENCE;
             let leader = loop {
-                if let Some(leader) = tasks[0].handle.view().await.expect("the server runs").leader {
+                if let Some(leader) = tasks[0].handle.view().await.expect("the server runs").leader() {
                     break leader;
                 }
                 assert!(Instant::now() < end, "after {PATIENCE:?}: there is no leader");

@@ -30,8 +30,9 @@ pub fn just_joined(client: &Status) -> Option<Diagnostic> {
 pub async fn linger(client: &Handle) {
     let mut counted = None;
     while let Some(view) = client.view().await.filter(|view| may_take_part(&Status::of(view))) {
-        let is_new_round = counted.replace(view.finalized_count) != Some(view.finalized_count);
-        if is_new_round && leaves(view.send_delay, system::random()) {
+        let is_new_round = counted.replace(view.common().progress.finalized_count)
+            != Some(view.common().progress.finalized_count);
+        if is_new_round && view.client().is_some_and(|client| leaves(client.send_delay, system::random())) {
             return;
         }
         tokio::time::sleep(POLL).await;

@@ -110,6 +110,9 @@ mod watch;
 mod sample;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+#[path = "../../../core/link/src/status/sample.rs"]
+mod view_sample;
 
 pub use self::catalog::{Named, all};
 pub use self::cluster::Cluster;

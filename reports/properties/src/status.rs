@@ -217,7 +217,8 @@ fn matters(diagnostics: &[Diagnostic]) -> Matters<'_> {
 
 /// Whether a node has waited for a round for longer than it expects one to take.
 fn is_overdue(view: &View) -> bool {
-    view.finalized.map_or(view.uptime, |last| last.age) > view.patience
+    view.common().progress.finalized.map_or(view.common().progress.uptime, |last| last.age)
+        > view.common().progress.stall_after
 }
 
 /// Reads the 64 hexadecimal digits of a status.

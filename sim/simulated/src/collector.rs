@@ -295,24 +295,33 @@ impl Collector {
     /// Compares a server's gauges with the state that it reports.
     pub(super) fn holds(&self, node: NodeId, now: Time, view: &status::View) {
         self.shows(node, now, view);
-        let is_live = |server: &&PeerId| **server == view.me || view.linked.contains(server);
+        let Some(view) = view.server() else { return };
+        let is_live = |server: &&PeerId| **server == view.common.me || view.linked.contains(server);
         let mut held = vec![
-            ("zipnet_client_registry_size", view.clients.into()),
+            ("zipnet_client_registry_size", view.round.clients.into()),
             ("zipnet_min_participants", view.own_floor.into()),
-            ("mosaik_groups_leader_is_local", (view.leader == Some(view.me)).into()),
+            ("mosaik_groups_leader_is_local", (view.consensus.leader == Some(view.common.me)).into()),
             ("mosaik_groups_bonds", count(view.linked.len())),
         ];
         // A server leaves an earlier process of its own out of its status.
-        if view.servers.contains_key(&view.me) {
+        if view.servers.contains_key(&view.common.me) {
             let active = view.servers.values().filter(|state| state.takes_part());
             held.push(("zipnet_server_registry_size", count(active.count())));
         }
         // Between rounds, the status has the roster of the last record, and not that of the last opening.
-        if view.open.is_some() {
-            held.push(("zipnet_roster_servers", count(view.roster.len())));
-            held.push(("zipnet_roster_servers_live", count(view.roster.iter().filter(is_live).count())));
+        if view.round.open.is_some() {
+            held.push(("zipnet_roster_servers", count(view.round.roster.len())));
+            held.push((
+                "zipnet_roster_servers_live",
+                count(view.round.roster.iter().filter(is_live).count()),
+            ));
         }
-        held.extend(view.finalized.map(|last| ("zipnet_round_participants", u64::from(last.participants))));
+        held.extend(
+            view.common
+                .progress
+                .finalized
+                .map(|last| ("zipnet_round_participants", u64::from(last.participants))),
+        );
         for (name, held) in held {
             let Some(shown) = self.metrics(node, |metrics| metrics.total(name)) else { return };
             self.look(node, now, Seen::Answer(Answer::Gauge { name, shown, held }));

@@ -146,14 +146,14 @@ impl Machines {
         let view = self.view(node, VIEW_WAIT).await?;
         let peers = SimRuntime::timeout(VIEW_WAIT, handle.offers()).await.ok()??.peers;
 
-        let listed = if view.role == Role::Server {
+        let listed = if view.role() == Role::Server {
             let operator = self.descriptions.operators.get(&node)?;
             &operator.servers | &operator.aggregators
         } else {
             let known = SimRuntime::timeout(VIEW_WAIT, handle.statements()).await.ok()??;
             known.operators.statements().flat_map(|statement| statement.declares.servers.clone()).collect()
         };
-        Some(Answers { peers, status: Status::of(&view), linked: view.linked, listed })
+        Some(Answers { peers, status: Status::of(&view), linked: view.linked().clone(), listed })
     }
 
     /// A node holds a description only from a server that has listed it, and whose operator has applied that one.

@@ -11,7 +11,7 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{PeerId, Round};
 use zipnet_link::config::descriptor::{STATEMENTS_FILE, parse_statement};
 use zipnet_link::control::Handle;
-use zipnet_link::status::{NodeStatus, Nodes, View};
+use zipnet_link::status::{NodeStatus, Nodes, ServerView, View};
 use zipnet_node::server::members::ServerState;
 use zipnet_properties::{Answer, Seen};
 use zipnet_scenarios_format::node::Role;
@@ -58,10 +58,12 @@ impl Machines {
                     return collector.shows(node, now(), &view);
                 }
                 collector.holds(node, now(), &view);
+                let Some(ServerView { consensus, .. }) = view.server() else { return };
                 // Plans matter most while the committee changes.
-                let is_changing =
-                    !view.members_settled || !view.old_disks.is_empty() || !view.learners.is_empty();
-                if (has_turn || is_changing || !view.votes)
+                let is_changing = !consensus.is_settled
+                    || !consensus.old_disks.is_empty()
+                    || !consensus.learners.is_empty();
+                if (has_turn || is_changing || !consensus.has_vote)
                     && let Some(flaw) = flaw_in_plans(&view)
                 {
                     collector.look(node, now(), Seen::Answer(Answer::Impossible(flaw)));
@@ -91,11 +93,12 @@ impl Machines {
         madsim::task::spawn(async move {
             let view = handle.view().await?;
             // The round before the open one is usually the newest record.
-            let round = Round(view.open.map_or(0, |open| open.round.0.saturating_sub(1)));
+            let open = view.round().and_then(|round| round.open.as_ref());
+            let round = Round(open.map_or(0, |open| open.round.0.saturating_sub(1)));
             let flaws = [
                 if may_be_unsaved { None } else { flaw_in_statements(&handle, &platter).await },
                 flaw_in_parts(&handle, round).await,
-                flaw_in_table(&handle, view.me).await,
+                flaw_in_table(&handle, view.common().me).await,
             ];
             collector.look(
                 node,
@@ -171,27 +174,28 @@ fn shown_rows(table: &Nodes) -> Rows {
 /// A server lists the members and the servers that are not retired, and an aggregator those that it knows.
 fn true_rows(view: &View) -> Rows {
     let row = |peer: &PeerId, role: &str| {
-        let role = if view.leader == Some(*peer) { "leader" } else { role };
-        (peer.to_string(), role.to_owned(), *peer == view.me || view.linked.contains(peer))
+        let role = if view.leader() == Some(*peer) { "leader" } else { role };
+        (peer.to_string(), role.to_owned(), *peer == view.common().me || view.linked().contains(peer))
     };
     let mut rows = Rows::new();
-    if view.role == Role::Server {
+    if let Some(view) = view.server() {
         let listed = view.servers.iter().filter(|(_, it)| **it != ServerState::Retired).map(|(peer, _)| peer);
-        let servers = listed.chain(&view.voters).chain(&view.learners).chain([&view.me]);
+        let servers =
+            listed.chain(&view.consensus.voters).chain(&view.consensus.learners).chain([&view.common.me]);
         rows.extend(servers.map(|peer| row(peer, "server")));
-        rows.extend(view.aggregator.iter().map(|peer| row(peer, "aggregator")));
-        rows.extend(view.standbys.iter().map(|peer| row(peer, "standby")));
+        rows.extend(view.common.aggregator.iter().map(|peer| row(peer, "aggregator")));
+        rows.extend(view.aggregators.standbys.iter().map(|peer| row(peer, "standby")));
     } else {
         // A server that the operator has named as a relay by mistake is shown as one.
-        let is_relay = |peer: &PeerId| view.relays.iter().any(|(relay, _)| relay == peer);
-        let servers = view.roster.iter().chain(&view.linked).filter(|peer| !is_relay(peer));
+        let is_relay = |peer: &PeerId| view.relays().iter().any(|(relay, _)| relay == peer);
+        let servers = view.roster().iter().chain(view.linked()).filter(|peer| !is_relay(peer));
         rows.extend(servers.map(|peer| row(peer, "server")));
-        rows.insert(row(&view.me, "aggregator"));
-        for (relay, clients) in &view.relays {
+        rows.insert(row(&view.common().me, "aggregator"));
+        for (relay, clients) in view.relays() {
             rows.insert((
                 relay.to_string(),
                 "relay".to_owned(),
-                clients.is_some() || view.linked.contains(relay),
+                clients.is_some() || view.linked().contains(relay),
             ));
         }
     }

@@ -181,7 +181,7 @@ fn the_status_lists_the_evidence_of_servers_only() {
         let expired = (testbed.machine("expired-server").id(), false);
         for (pause_s, expected) in [(55, vec![valid, expired]), (10, vec![valid])] {
             sleep_s(pause_s).await;
-            let evidence = node.view().await.evidence;
+            let evidence = node.view().await.common().evidence.clone();
             assert_eq!(
                 Vec::from_iter(evidence.iter().map(|(peer, result)| (*peer, result.is_ok()))),
                 expected
@@ -200,9 +200,9 @@ fn unknown_servers_cannot_fill_the_list_of_rejections() {
         for number in 0..70 {
             testbed.peer(&format!("server-{number}"), Role::Server).refusal_by(&node).await;
         }
-        assert_eq!(node.view().await.evidence.len(), 64);
+        assert_eq!(node.view().await.common().evidence.len(), 64);
         pinned.refusal_by(&node).await;
-        assert_eq!(node.view().await.evidence.len(), 65);
+        assert_eq!(node.view().await.common().evidence.len(), 65);
     });
 }
 
@@ -282,7 +282,7 @@ fn a_node_warns_once_that_its_own_evidence_is_refused() {
 
         node.handle().judge_by(Arc::new(FakeGate::default())).await;
         sleep_s(1).await;
-        assert!(matches!(node.view().await.evidence[..], [(peer, Ok(_))] if peer == node.id()));
+        assert!(matches!(node.view().await.common().evidence[..], [(peer, Ok(_))] if peer == node.id()));
     });
 }
 

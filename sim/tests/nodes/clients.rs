@@ -70,7 +70,7 @@ fn no_header_that_waited_during_a_suspension_takes_a_message() {
         client.host.resume();
         let settled = std::future::poll_fn(|context| receipt.poll_settled(context)).await.unwrap();
         assert_eq!((settled.fate.outcome, settled.fate.sealed_for()), (Outcome::Dropped, None));
-        assert!(settled.by_suspension && client.view().await.is_resuming);
+        assert!(settled.by_suspension && client.view().await.common().is_resuming);
     });
 }
 
@@ -97,7 +97,7 @@ fn a_clients_status_shows_the_switch_and_the_lack_of_pins() {
     simulate(async |testbed| {
         let deployment = Deployment::new(&testbed, 1).started().await;
 
-        assert!(deployment.client.view().await.is_test);
-        assert!(deployment.client.view().await.unpinned);
+        assert!(deployment.client.view().await.common().is_test);
+        assert!(deployment.client.view().await.client().unwrap().is_unpinned);
     });
 }

@@ -245,7 +245,7 @@ fn a_reader_keeps_one_server_beside_its_aggregator_and_prefers_a_pinned_one() {
             links[0].send_entries(&[aggregator.own_entry(2)]).await;
             let _link = aggregator.accept_link().await;
             assert!(!links[pinned].is_closed() && links[1 - pinned].is_closed());
-            assert_eq!(reader.view().await.aggregator, Some(aggregator.id()));
+            assert_eq!(reader.view().await.common().aggregator, Some(aggregator.id()));
         }
     });
 }

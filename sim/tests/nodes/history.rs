@@ -162,7 +162,7 @@ fn each_record_is_stored_once_and_the_last_one_before_the_process_ends() {
         sleep_s(10).await;
 
         deployment.aggregator.await_round().await;
-        let last = deployment.aggregator.view().await.finalized.unwrap().round;
+        let last = deployment.aggregator.view().await.common().progress.finalized.unwrap().round;
         deployment.aggregator.stop().await;
         assert_eq!(archive.contents().rounds, Vec::from_iter(1..=last.0));
     });
@@ -180,11 +180,11 @@ fn records_that_could_not_be_written_are_written_later() {
         sleep_s(15).await;
         assert!(aggregator.shows_warning("cannot write its history").await);
         assert!(aggregator.shows_warning("cannot check its history: the disk is gone").await);
-        assert_eq!(aggregator.view().await.history, None);
+        assert_eq!(aggregator.view().await.aggregator().unwrap().history, None);
         assert_eq!(aggregator.count(|event| matches!(event, Event::FileFailed(_))), 1);
 
         archive.contents().is_failing = false;
-        let last = aggregator.view().await.finalized.unwrap().round;
+        let last = aggregator.view().await.common().progress.finalized.unwrap().round;
         sleep_s(11).await;
         assert!(archive.has_every_round_up_to(last));
         assert!(!aggregator.shows_warning("its history").await);
@@ -196,7 +196,7 @@ fn the_records_of_a_short_absence_are_fetched_from_the_servers() {
     simulate(async |testbed| {
         let mut deployment = Deployment::new(&testbed, 1).started().await;
         sleep_s(10).await;
-        let last = deployment.client.view().await.finalized.unwrap().round;
+        let last = deployment.client.view().await.common().progress.finalized.unwrap().round;
 
         let archive = FakeArchive::of(&mut deployment.aggregator);
         deployment.aggregator.restart().await;

@@ -100,10 +100,10 @@ fn the_status_compares_an_offer_only_while_its_link_lasts() {
         node.handle().offer(Some(offer(2)));
         let link = listed.link_with(&node).await;
         sleep_s(1).await;
-        assert_eq!(node.view().await.offers.unknown, [listed.id()].into());
+        assert_eq!(node.view().await.common().offers.unknown, [listed.id()].into());
 
         link.send(Frame::Offer(Some(offer(1)))).await;
-        let offers = node.view().await.offers;
+        let offers = node.view().await.common().offers.clone();
         assert!(offers.behind == [listed.id()].into() && offers.unknown.is_empty(), "{offers:?}");
 
         drop(link);
@@ -111,7 +111,7 @@ fn the_status_compares_an_offer_only_while_its_link_lasts() {
         let expected =
             PeerOffer { role: Role::Server, offer: Some(offer(1)), is_current: false, is_unnamed: false };
         assert_eq!(known_of(&node, &listed).await, Some(expected));
-        assert_eq!(node.view().await.offers.unknown, [listed.id()].into());
+        assert_eq!(node.view().await.common().offers.unknown, [listed.id()].into());
 
         link.send(Frame::Offer(None)).await;
         assert_eq!(known_of(&node, &listed).await.unwrap().offer, None);
@@ -155,10 +155,10 @@ fn an_aggregator_still_hears_a_replaced_server_but_withdraws_its_own_offer() {
 
         link.send(Frame::Offer(Some(offer(1)))).await;
         assert!(known_of(&node, &server).await.unwrap().is_unnamed);
-        assert_eq!(node.view().await.offers.behind, [].into(), "nobody waits for it");
+        assert_eq!(node.view().await.common().offers.behind, [].into(), "nobody waits for it");
         drop(link);
         sleep_s(1).await;
-        assert_eq!(node.view().await.offers.unknown, [successor.id()].into());
+        assert_eq!(node.view().await.common().offers.unknown, [successor.id()].into());
 
         node.handle().offer(Some(offer(3)));
         sleep_s(1).await;
@@ -213,7 +213,7 @@ fn the_status_names_the_known_peers_that_have_a_list_which_the_node_lacks() {
             link.send(Frame::Lists(Lists { servers: true, clients: true })).await;
         }
         let view = node.view().await;
-        assert_eq!(view.with_server_list, [named.id()].into());
-        assert_eq!(view.with_client_list, [].into());
+        assert_eq!(view.server().unwrap().with_server_list, [named.id()].into());
+        assert_eq!(view.server().unwrap().with_client_list, [].into());
     });
 }

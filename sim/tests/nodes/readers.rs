@@ -10,6 +10,7 @@ use zipnet_core::wire::{self, abridged};
 use zipnet_facts::variable as var;
 use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::Consumer;
+use zipnet_link::status::View;
 use zipnet_sim_world::util::lock;
 
 use crate::statements::{descriptor, statement};
@@ -91,10 +92,17 @@ fn an_application_gets_each_record_and_statement_and_the_end() {
             node.handle().offer_statement(statement("operator", 2, &[&deployment.servers[0]])).await;
             sleep_s(10).await;
             let view = node.view().await;
-            assert!(view.finalized_count >= 2 && !view.unpinned && !view.is_stalled());
+            assert!(
+                view.common().progress.finalized_count >= 2
+                    && !view.client().unwrap().is_unpinned
+                    && !view.common().progress.is_stalled()
+            );
 
             node.stop().await;
-            assert_eq!(application.rounds(), Vec::from_iter(1..=view.finalized.unwrap().round.0));
+            assert_eq!(
+                application.rounds(),
+                Vec::from_iter(1..=view.common().progress.finalized.unwrap().round.0)
+            );
             assert_eq!(application.received().sequences, [1, 2]);
             assert!(application.received().is_closed);
         }
@@ -123,14 +131,15 @@ fn reading_resumes_after_the_applications_position() {
 fn a_reader_warns_once_of_a_position_ahead_of_the_log() {
     simulate(async |testbed| {
         let deployment = Deployment::new(&testbed, 1).started().await;
-        let log = deployment.servers[0].view().await.log.unwrap();
+        let log = deployment.servers[0].view().await.log().unwrap();
         let [mut reader, _] = readers(&testbed, &deployment);
         Application::of(&mut reader).received().positions.push((log, Round(500), Digest::default()));
 
         reader.start().await;
         sleep_s(10).await;
         assert_eq!(reader.warnings_with("waiting for r501"), 1);
-        assert_eq!(reader.view().await.behind_start.map(|(from, ..)| from), Some(Round(501)));
+        let View::Reader(view) = reader.view().await else { panic!("it is a reader") };
+        assert_eq!(view.behind_start.map(|(from, ..)| from), Some(Round(501)));
     });
 }
 
@@ -149,12 +158,12 @@ fn a_client_keeps_one_server_for_a_while_if_its_aggregator_withholds_records() {
         let before = application.rounds().len();
         sleep_s(15).await;
         assert!(application.rounds().len() >= before + 4);
-        assert_eq!(client.view().await.linked.len(), 2);
+        assert_eq!(client.view().await.linked().len(), 2);
         assert!(!deployment.servers.iter().any(|server| client.is_linked(server)), "no link is new");
 
         loss.end();
         sleep_s(40).await;
-        assert_eq!(client.view().await.linked, [deployment.aggregator.id()].into());
+        assert_eq!(*client.view().await.linked(), [deployment.aggregator.id()].into());
         assert_eq!(application.rounds(), Vec::from_iter(1..=application.rounds().len() as u64));
     });
 }

@@ -200,11 +200,11 @@ fn the_status_sorts_refusals_by_their_remedy() {
         aggregator.refuse_dial(Refusal::Full).await;
 
         let view = client.view().await;
-        assert_eq!(view.unfit_for, [verifier.id()].into());
-        assert_eq!(view.unlisted_by, [lister.id()].into());
-        assert_eq!(view.refusing_aggregators, [aggregator.id()].into());
+        assert_eq!(view.common().evidence_rejected_by, [verifier.id()].into());
+        assert_eq!(view.common().unlisted_by, [lister.id()].into());
+        assert_eq!(view.common().refusing_aggregators, [aggregator.id()].into());
         assert_eq!(
-            view.attendance.refusals,
+            view.client().unwrap().attendance.refusals,
             [Refusal::Attestation, Refusal::NotListed, Refusal::Full].into()
         );
     });

@@ -149,7 +149,7 @@ fn a_shortage_of_clients_reaches_the_clients_of_a_relay() {
         let mut late = testbed.peer("late", Role::Client).link_with(&relay).await;
         assert_eq!(take!(early, Frame::Shortage(claim) => claim).pop(), Some(shortage));
         assert_eq!(take!(late, Frame::Shortage(claim) => claim), [shortage]);
-        assert_eq!(deployment.client.view().await.attendance.shortage, shortage);
+        assert_eq!(deployment.client.view().await.client().unwrap().attendance.shortage, shortage);
     });
 }
 
@@ -157,14 +157,14 @@ fn a_shortage_of_clients_reaches_the_clients_of_a_relay() {
 fn a_client_shows_no_relay_as_soon_as_its_link_is_gone() {
     simulate(async |testbed| {
         let (deployment, mut relay) = relayed(&testbed).await;
-        assert_eq!(deployment.client.view().await.relay, Some(relay.id()));
+        assert_eq!(deployment.client.relay_in_use().await, Some(relay.id()));
 
         relay.stop().await;
-        while deployment.client.view().await.linked.contains(&relay.id()) {
+        while deployment.client.view().await.linked().contains(&relay.id()) {
             sleep_ms(1).await;
         }
 
-        assert_eq!(deployment.client.view().await.relay, None);
+        assert_eq!(deployment.client.relay_in_use().await, None);
     });
 }
 
@@ -173,18 +173,18 @@ fn a_client_uses_the_aggregator_only_while_its_relay_is_away() {
     simulate(async |testbed| {
         let (deployment, mut relay) = relayed(&testbed).await;
         let client = &deployment.client;
-        assert_eq!(client.view().await.linked, [relay.id()].into());
-        assert_eq!(client.view().await.relay, Some(relay.id()));
+        assert_eq!(*client.view().await.linked(), [relay.id()].into());
+        assert_eq!(client.relay_in_use().await, Some(relay.id()));
 
         relay.stop().await;
         sleep_s(8).await;
         client.await_round().await;
-        assert_eq!(client.view().await.linked, [deployment.aggregator.id()].into());
-        assert_eq!(client.view().await.relay, None);
+        assert_eq!(*client.view().await.linked(), [deployment.aggregator.id()].into());
+        assert_eq!(client.relay_in_use().await, None);
 
         relay.start().await;
         sleep_s(20).await;
-        assert_eq!(client.view().await.linked, [relay.id()].into());
+        assert_eq!(*client.view().await.linked(), [relay.id()].into());
     });
 }
 
@@ -196,6 +196,9 @@ fn a_client_reports_the_refusal_of_its_relay_and_keeps_running() {
 
         relay.refuse_dial(Refusal::DuplicateIdentity).await;
         sleep_s(4).await;
-        assert_eq!(client.view().await.attendance.refusals, [Refusal::DuplicateIdentity].into());
+        assert_eq!(
+            client.view().await.client().unwrap().attendance.refusals,
+            [Refusal::DuplicateIdentity].into()
+        );
     });
 }

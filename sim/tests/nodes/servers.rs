@@ -94,19 +94,36 @@ fn a_follower_shows_a_silent_leader_before_the_election() {
         let leader = deployment.take_leader().await;
         for node in [&leader, &deployment.servers[0]] {
             let view = node.view().await;
-            assert!(view.is_leader_active && !view.leader_is_silent && view.members_settled && view.votes);
+            assert!(
+                view.server().unwrap().consensus.is_leader_active
+                    && !view.server().unwrap().consensus.leader_is_silent
+                    && view.server().unwrap().consensus.is_settled
+                    && view.server().unwrap().consensus.has_vote
+            );
         }
 
         testbed.network().isolate(leader.host.index());
         sleep_ms(2_800).await;
         let view = deployment.servers[0].view().await;
-        assert!(view.leader == Some(leader.id()) && view.leader_is_silent && !view.is_leader_active);
+        assert!(
+            view.leader() == Some(leader.id())
+                && view.server().unwrap().consensus.leader_is_silent
+                && !view.server().unwrap().consensus.is_leader_active
+        );
         let view = leader.view().await;
-        assert!(view.leader == Some(leader.id()) && !view.leader_is_silent && !view.is_leader_active);
+        assert!(
+            view.leader() == Some(leader.id())
+                && !view.server().unwrap().consensus.leader_is_silent
+                && !view.server().unwrap().consensus.is_leader_active
+        );
 
         sleep_s(5).await;
         let view = leader.view().await;
-        assert!(view.leader.is_none() && !view.leader_is_silent && !view.is_leader_active);
+        assert!(
+            view.leader().is_none()
+                && !view.server().unwrap().consensus.leader_is_silent
+                && !view.server().unwrap().consensus.is_leader_active
+        );
     });
 }
 
@@ -126,7 +143,7 @@ fn leadership_goes_only_to_the_linked_voter_that_the_operator_names() {
         for (from, to) in [(&leader, &*first), (first, second), (second, &leader)] {
             assert_eq!(transfer(from, to).await, Ok(to.id()));
             sleep_s(2).await;
-            assert_eq!(from.view().await.leader, Some(to.id()));
+            assert_eq!(from.view().await.leader(), Some(to.id()));
         }
     });
 }
@@ -144,8 +161,8 @@ fn a_leader_hands_over_to_a_server_that_reaches_all_voters() {
         let link = (leader.id().min(cut_off.id()), leader.id().max(cut_off.id()));
         for node in [&leader, hub, cut_off] {
             let view = node.view().await;
-            assert_eq!(view.leader, Some(hub.id()));
-            assert_eq!(view.cut, [link].into());
+            assert_eq!(view.leader(), Some(hub.id()));
+            assert_eq!(view.server().unwrap().consensus.cut_links, [link].into());
         }
     });
 }
@@ -163,12 +180,19 @@ fn a_link_counts_as_cut_until_its_other_end_confirms_it() {
         let link = twin.link_with(node).await;
 
         sleep_s(15).await;
-        assert_eq!(node.view().await.cut, [(node.id().min(twin.id()), node.id().max(twin.id()))].into());
-        assert_eq!(leader.view().await.cut, [].into(), "one end has reported it");
+        assert_eq!(
+            node.view().await.server().unwrap().consensus.cut_links,
+            [(node.id().min(twin.id()), node.id().max(twin.id()))].into()
+        );
+        assert_eq!(
+            leader.view().await.server().unwrap().consensus.cut_links,
+            [].into(),
+            "one end has reported it"
+        );
 
         // The first report on a link is from before that link.
         link.send(Frame::Reach { servers: [leader.id()].into() }).await;
-        assert_eq!(node.view().await.cut, [].into());
+        assert_eq!(node.view().await.server().unwrap().consensus.cut_links, [].into());
     });
 }
 
@@ -178,11 +202,11 @@ fn the_status_names_a_voter_that_is_too_far_away() {
         let mut deployment = Deployment::new(&testbed, 3).started().await;
         let leader = deployment.take_leader().await;
         let far = &deployment.servers[0];
-        assert_eq!(leader.view().await.far, [].into());
+        assert_eq!(leader.view().await.server().unwrap().consensus.slow_voters, [].into());
 
         testbed.set_latency(&leader, far, Duration::from_secs(3));
         sleep_s(40).await;
-        assert_eq!(leader.view().await.far, [far.id()].into());
+        assert_eq!(leader.view().await.server().unwrap().consensus.slow_voters, [far.id()].into());
     });
 }
 
@@ -196,8 +220,8 @@ fn distant_servers_elect_a_leader_and_keep_it() {
 
         leader.kill();
         sleep_s(40).await;
-        let elected = one.view().await.leader;
-        assert!(elected.is_some() && elected == other.view().await.leader);
+        let elected = one.view().await.leader();
+        assert!(elected.is_some() && elected == other.view().await.leader());
 
         let term = newest_term(&deployment.servers);
         sleep_s(30).await;
@@ -226,12 +250,12 @@ fn a_dead_server_is_retired_only_if_it_stays_away() {
 
         dead.kill();
         sleep_s(15).await;
-        assert!(leader.view().await.voters.contains(&id));
+        assert!(leader.view().await.server().unwrap().consensus.voters.contains(&id));
         for server in [&leader, follower] {
             assert!(server.handle().retire(Some(id), sleep_s(1), &Strict).await.unwrap().is_ok());
         }
         sleep_s(40).await;
-        assert_eq!(leader.view().await.servers[&id], ServerState::Retired);
+        assert_eq!(leader.view().await.server().unwrap().servers[&id], ServerState::Retired);
 
         leader.forget_events();
         sleep_s(12).await;
@@ -286,7 +310,7 @@ fn the_report_of_another_log_ends_when_its_server_gives_it_up() {
         let mut rival = rival(&testbed);
         rival.refusal_by(server).await;
 
-        rival.present.log = server.view().await.log;
+        rival.present.log = server.view().await.log();
         let _link = rival.link_with(server).await;
         assert!(!server.shows_warning("has a different log").await);
     });
@@ -310,9 +334,9 @@ fn a_server_gives_up_a_log_without_records_and_keeps_its_operators_orders() {
         assert_eq!(node.count(|event| matches!(event, Event::LogYielded { other: OTHER_LOG, .. })), 1);
 
         let view = node.view().await;
-        assert_eq!(view.log, None);
-        assert_eq!(view.appointed, Some(approved.id()));
-        assert_eq!(view.listed_clients, Some(1));
+        assert_eq!(view.log(), None);
+        assert_eq!(view.server().unwrap().aggregators.appointed, Some(approved.id()));
+        assert_eq!(view.server().unwrap().listed_clients, Some(1));
         assert_eq!(testbed.peer("unlisted", Role::Server).refusal_by(&node).await, Some(Refusal::NotListed));
     });
 }
@@ -392,11 +416,11 @@ fn a_forced_log_is_never_given_up() {
     simulate(async |testbed| {
         let node = testbed.server("node").with(var::NEW_LOG, true).started().await;
         sleep_s(1).await;
-        let log = node.view().await.log;
+        let log = node.view().await.log();
 
         assert!(rival(&testbed).refusal_by(&node).await.is_some());
         sleep_s(1).await;
-        assert_eq!(node.view().await.log, log);
+        assert_eq!(node.view().await.log(), log);
     });
 }
 
@@ -405,12 +429,12 @@ fn a_forced_log_continues_after_a_restart_with_a_warning() {
     simulate(async |testbed| {
         let mut node = testbed.server("node").with(var::NEW_LOG, true).started().await;
         sleep_s(1).await;
-        let log = node.view().await.log;
+        let log = node.view().await.log();
         assert_eq!(node.warnings_with("has already started this log"), 0);
 
         node.restart().await;
         sleep_s(1).await;
-        assert_eq!(node.view().await.log, log);
+        assert_eq!(node.view().await.log(), log);
         assert_eq!(node.warnings_with("has already started this log"), 1);
     });
 }
@@ -419,7 +443,7 @@ fn a_forced_log_continues_after_a_restart_with_a_warning() {
 fn a_log_that_other_settings_have_set_aside_comes_back_with_the_right_ones() {
     simulate(async |testbed| {
         let mut deployment = Deployment::new(&testbed, 2).started().await;
-        let log = deployment.servers[0].view().await.log;
+        let log = deployment.servers[0].view().await.log();
         let server = &mut deployment.servers[1];
         server.set(var::BOOTSTRAP, "");
 
@@ -431,7 +455,7 @@ fn a_log_that_other_settings_have_set_aside_comes_back_with_the_right_ones() {
             sleep_s(1).await;
             assert_eq!(server.warnings_with(warning), 1);
             assert_eq!(server.count(|event| matches!(event, Event::Warned(_))), 1);
-            assert_eq!(server.view().await.log, expected);
+            assert_eq!(server.view().await.log(), expected);
         }
     });
 }
@@ -469,7 +493,7 @@ fn a_server_tells_other_servers_its_voters_and_links_when_they_change() {
         let mut deployment = Deployment::new(&testbed, 2);
         deployment.servers[0].start().await;
         let mut observer = testbed.peer("observer", Role::Server);
-        observer.present.log = deployment.servers[0].view().await.log;
+        observer.present.log = deployment.servers[0].view().await.log();
         let mut link = observer.link_with(&deployment.servers[0]).await;
         sleep_s(2).await;
 
@@ -487,7 +511,7 @@ fn a_server_without_a_leader_warns_when_only_unknown_servers_speak() {
         deployment.servers[0].stop().await;
         let node = &deployment.servers[1];
         let mut stranger = testbed.peer("stranger", Role::Server);
-        stranger.present.log = node.view().await.log;
+        stranger.present.log = node.view().await.log();
         let link = stranger.link_with(node).await;
         sleep_s(10).await;
         assert_eq!(node.warnings_with("unknown servers claim to be members"), 0);
@@ -538,7 +562,7 @@ fn an_operator_can_look_up_a_client_and_a_record() {
         assert_eq!(server.clients(client.short()).await, Some(vec![client]));
         assert_eq!(server.clients("x".to_owned()).await, Some(Vec::new()));
 
-        let records = deployment.servers[0].view().await.records;
+        let records = deployment.servers[0].view().await.records().to_vec();
         let oldest = records[0].round;
         assert_eq!(server.parts(oldest).await.map(|made| made.record.record.round), Some(oldest));
         assert!(server.parts(Round(1_000)).await.is_none());

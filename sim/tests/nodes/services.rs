@@ -228,9 +228,9 @@ fn an_aggregator_says_what_a_round_with_too_few_envelopes_waits_for() {
         other.stop().await;
         sleep_s(7).await;
         let view = deployment.aggregator.view().await;
-        assert_eq!(view.open.map(|open| open.awaits), Some(Awaits::Aggregate));
+        assert_eq!(view.round().unwrap().open.clone().map(|open| open.awaits), Some(Awaits::Aggregate));
         assert_eq!(
-            deployment.client.view().await.attendance.shortage,
+            deployment.client.view().await.client().unwrap().attendance.shortage,
             Some(Shortage { online: 1, needed: 2 })
         );
     });

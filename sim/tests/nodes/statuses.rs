@@ -28,12 +28,16 @@ fn every_role_shows_the_same_round_and_its_own_links() {
             (client, "client", ids([aggregator])),
         ] {
             let view = node.view().await;
-            let last = view.finalized.unwrap();
-            assert_eq!((&*Status::of(&view).role, &view.linked), (role, &linked));
-            assert_eq!((last.round, last.participants), (truth.finalized.unwrap().round, 1), "{role}");
-            assert_eq!(BTreeSet::from_iter(view.roster), ids(servers), "{role}");
-            assert_eq!(view.aggregator, Some(aggregator.id()), "{role}");
-            assert_eq!(view.min_participants, 1, "{role}");
+            let last = view.common().progress.finalized.unwrap();
+            assert_eq!((&*Status::of(&view).role, view.linked()), (role, &linked));
+            assert_eq!(
+                (last.round, last.participants),
+                (truth.common().progress.finalized.unwrap().round, 1),
+                "{role}"
+            );
+            assert_eq!(BTreeSet::from_iter(view.roster().to_vec()), ids(servers), "{role}");
+            assert_eq!(view.common().aggregator, Some(aggregator.id()), "{role}");
+            assert_eq!(view.min_participants(), 1, "{role}");
         }
     });
 }
@@ -47,12 +51,27 @@ fn the_servers_of_a_settled_committee_agree_on_it() {
 
         for server in &deployment.servers {
             let view = server.view().await;
-            assert_eq!((view.leader, view.log), (first.leader, first.log));
-            assert_eq!((&view.voters, view.clients), (&ids(&deployment.servers), 1));
-            assert!(view.votes && view.members_settled && view.is_leader_active);
-            assert!(!view.leader_is_silent && !view.voters_are_outdated && !view.declines_aggregator);
-            assert!(view.learners.is_empty() && view.old_disks.is_empty() && view.new_voters.is_empty());
-            assert!(view.servers.values().all(|state| *state == ServerState::Registered));
+            assert_eq!((view.leader(), view.log()), (first.leader(), first.log()));
+            assert_eq!(
+                (&view.server().unwrap().consensus.voters, view.clients()),
+                (&ids(&deployment.servers), 1)
+            );
+            assert!(
+                view.server().unwrap().consensus.has_vote
+                    && view.server().unwrap().consensus.is_settled
+                    && view.server().unwrap().consensus.is_leader_active
+            );
+            assert!(
+                !view.server().unwrap().consensus.leader_is_silent
+                    && !view.server().unwrap().consensus.voters_are_outdated
+                    && !view.server().unwrap().aggregators.rejects_current
+            );
+            assert!(
+                view.server().unwrap().consensus.learners.is_empty()
+                    && view.server().unwrap().consensus.old_disks.is_empty()
+                    && view.server().unwrap().consensus.new_voters.is_empty()
+            );
+            assert!(view.server().unwrap().servers.values().all(|state| *state == ServerState::Registered));
         }
     });
 }
@@ -75,9 +94,16 @@ fn a_server_shows_its_own_settings() {
         sleep_s(10).await;
 
         let view = server.view().await;
-        assert_eq!(view.listed, listed);
-        assert_eq!((view.listed_clients, view.max_absent, view.own_floor), (Some(5), Some(1), 4));
-        assert_eq!((view.min_participants, view.min_servers), (4, Some(1)));
+        assert_eq!(view.server().unwrap().aggregators.listed, listed);
+        assert_eq!(
+            (
+                view.server().unwrap().listed_clients,
+                view.server().unwrap().max_absent,
+                view.server().unwrap().own_floor
+            ),
+            (Some(5), Some(1), 4)
+        );
+        assert_eq!((view.min_participants(), view.server().unwrap().min_servers), (4, Some(1)));
     });
 }
 
@@ -90,10 +116,13 @@ fn a_follower_shows_that_its_leader_is_gone() {
 
         sleep_s(3).await;
         let view = deployment.servers[0].view().await;
-        assert!(view.leader_is_silent && !view.is_leader_active);
+        assert!(
+            view.server().unwrap().consensus.leader_is_silent
+                && !view.server().unwrap().consensus.is_leader_active
+        );
         sleep_s(15).await;
         let view = deployment.servers[0].view().await;
-        assert_eq!((view.leader, view.linked.contains(&leader.id())), (None, false));
+        assert_eq!((view.leader(), view.linked().contains(&leader.id())), (None, false));
     });
 }
 
@@ -104,13 +133,16 @@ fn a_server_shows_a_departure_and_what_a_round_waits_for() {
         let leader = deployment.take_leader().await;
         deployment.client.kill();
         sleep_s(8).await;
-        assert_eq!(leader.view().await.open.map(|open| open.awaits), Some(Awaits::Aggregate));
+        assert_eq!(
+            leader.view().await.round().unwrap().open.clone().map(|open| open.awaits),
+            Some(Awaits::Aggregate)
+        );
 
         deployment.servers[0].stop().await;
         sleep_s(2).await;
         let view = leader.view().await;
-        assert_eq!(view.servers[&deployment.servers[0].id()], ServerState::Departed);
-        assert_eq!(view.voters.len(), 3);
+        assert_eq!(view.server().unwrap().servers[&deployment.servers[0].id()], ServerState::Departed);
+        assert_eq!(view.server().unwrap().consensus.voters.len(), 3);
     });
 }
 
@@ -129,7 +161,7 @@ fn a_withdrawn_refusal_counts_toward_the_quota_for_16_rounds() {
             for _ in 0..rounds {
                 server.await_round().await;
             }
-            assert_eq!(server.view().await.quota_used, used);
+            assert_eq!(server.view().await.server().unwrap().exclusions.quota_used, used);
         }
     });
 }
@@ -145,7 +177,7 @@ fn a_reader_is_ready_only_once_a_round_has_finished_while_it_was_linked() {
         let reader = reader.into_reader().started().await;
         sleep_s(5).await;
         let view = reader.view().await;
-        assert!(view.finalized.is_some() && !Status::of(&view).ready);
+        assert!(view.common().progress.finalized.is_some() && !Status::of(&view).ready);
 
         deployment.client.start().await;
         reader.await_round().await;

@@ -44,9 +44,7 @@ use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peer
 use crate::endpoint::{Endpoint, Entry, RESEND, Startup};
 use crate::event::Event;
 use crate::host::{Conn, Host};
-use crate::status::{
-    Attendance, Cause, ClientView, Declined, Floors, NodeView, Progress, RoutingView, diagnose,
-};
+use crate::status::{Attendance, Cause, ClientView, Declined, Floors, Progress, RoutingView, View, diagnose};
 
 /// Runs a client until it is stopped. `output` receives its machine's reports, except the outcomes of messages, which
 /// go to their receipts. With a [consumer](Controls::read_with), it also runs a reader on its links.
@@ -337,8 +335,8 @@ impl<H: Host> ClientDriver<H> {
         if self.runner.machine.is_recently_included(now) {
             return false;
         }
-        let causes = self.node_view(endpoint, now).map(|view| diagnose(&view));
-        matches!(causes.as_deref(), Some([Cause::LeftOut { .. } | Cause::Unconfirmed]))
+        let causes = diagnose(&self.view(endpoint, now));
+        matches!(causes[..], [Cause::LeftOut { .. } | Cause::Unconfirmed])
     }
 
     fn floors(&self) -> Option<Floors> {
@@ -706,11 +704,11 @@ impl<H: Host> Status<H> for ClientDriver<H> {
         self.lacks_rounds(endpoint, now) || self.may_be_left_out(endpoint, now)
     }
 
-    fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
+    fn view(&self, endpoint: &Endpoint<H>, now: Time) -> View {
         let client = &self.runner.machine;
         let true_now = client.included_at().map_or(now, |at| now.after(endpoint.missed_since(at, now)));
         let aggregator = client.named_aggregator().or_else(|| endpoint.links.peers(Role::Aggregator).next());
-        Some(NodeView::Client(ClientView {
+        View::Client(ClientView {
             common: endpoint.common_view(self.runner.progress_since(endpoint.started, now), aggregator),
             linked: endpoint.linked_listeners(),
             routing: self.routing.as_ref().map(|routing| RoutingView {
@@ -744,7 +742,7 @@ impl<H: Host> Status<H> for ClientDriver<H> {
             }),
             uncountersigned: client.uncountersigned().cloned(),
             records: self.runner.rounds.records().cloned().collect(),
-        }))
+        })
     }
 }
 

@@ -23,7 +23,7 @@ use crate::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peer
 use crate::endpoint::{Endpoint, RESEND, Startup};
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{NodeView, ReaderView, start_ahead_of_log};
+use crate::status::{ReaderView, View, start_ahead_of_log};
 
 /// Runs a reader until it is stopped. `output` receives its machine's reports, which include the records.
 ///
@@ -224,14 +224,14 @@ impl<H: Host> Status<H> for ReaderDriver<H> {
         self.runner.progress_since(endpoint.started, now).is_stalled()
     }
 
-    fn node_view(&self, endpoint: &Endpoint<H>, now: Time) -> Option<NodeView> {
-        Some(NodeView::Reader(ReaderView {
+    fn view(&self, endpoint: &Endpoint<H>, now: Time) -> View {
+        View::Reader(ReaderView {
             common: self.runner.common_view(endpoint, endpoint.links.peers(Role::Aggregator).next(), now),
             linked: endpoint.linked_listeners(),
             standbys: endpoint.links.peers(Role::Aggregator).skip(1).collect(),
             disconnected_for: self.warnings.disconnected_for(endpoint, now),
             log: self.runner.machine.tip().map(|(log, ..)| log),
             behind_start: self.behind_start(),
-        }))
+        })
     }
 }

@@ -14,7 +14,7 @@ use crate::endpoint::Endpoint;
 use crate::host::Host;
 use crate::status::news::News;
 use crate::status::own_rounds::OwnRounds;
-use crate::status::{CommonView, Progress, RecordView, View};
+use crate::status::{CommonView, Progress, RecordView};
 
 /// The servers' default. No other role is told the actual one.
 const ROUND_DEADLINE: Duration = Duration::from_secs(15);
@@ -111,13 +111,6 @@ impl<M: Machine> Runner<M> {
         let mut common = endpoint.common_view(progress, aggregator);
         common.hidden_round_age = common.hidden_round_age.max(age.saturating_sub(age_of_record));
         common
-    }
-
-    /// Like [`Self::progress_since`], for a driver that fills in the flat form.
-    pub fn progress(&self, now: Time, view: &mut View) {
-        view.finalized = self.rounds.last(now);
-        view.finalized_count = self.rounds.finalized;
-        view.patience = self.rounds.patience(view.patience);
     }
 
     /// Asserts that everything that was due at `ticked` has been done.

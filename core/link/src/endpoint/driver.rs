@@ -18,7 +18,7 @@ use crate::connection::frame::{Farewell, Frame, Hello, Refusal};
 use crate::control::Control;
 use crate::endpoint::{Endpoint, Entry, Gone};
 use crate::host::{Conn, Host};
-use crate::status::{NodeView, View};
+use crate::status::View;
 
 /// Owns the state machine of one role.
 pub trait Driver<H: Host>: Handshake<H> + Peers<H> + Counterparts<H> + Status<H> + Send {
@@ -271,29 +271,11 @@ pub trait Counterparts<H: Host> {
 }
 
 /// A role's part of the status.
-///
-/// A driver implements either [`Self::is_stalled`] and [`Self::node_view`], or [`Self::progress`] and
-/// [`Self::describe`], which fill in the flat [`View`] instead.
 pub trait Status<H: Host> {
     /// Whether rounds have stalled, or finish without this node or its messages. If so, the endpoint logs the causes.
     /// Called twice a second, so it must be cheap.
-    fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool {
-        let mut view = endpoint.blank_view(now);
-        self.progress(now, &mut view);
-        view.is_stalled()
-            || view.client_floors.is_some_and(|(own, of_round)| own > of_round)
-            || view.unlisted_clients.is_some()
-            || view.diverged_at.is_some()
-    }
+    fn is_stalled(&self, endpoint: &Endpoint<H>, now: Time) -> bool;
 
-    /// The role's state, built around [`Endpoint::common_view`]. `None` if the driver fills in the flat form.
-    fn node_view(&self, _: &Endpoint<H>, _: Time) -> Option<NodeView> {
-        None
-    }
-
-    /// Fills in the fields that decide whether rounds have stalled. Called twice a second, so it must be cheap.
-    fn progress(&self, _: Time, _: &mut View) {}
-
-    /// Fills in the other fields.
-    fn describe(&self, _: &Endpoint<H>, _: Time, _: &mut View) {}
+    /// The role's state, built around [`Endpoint::common_view`].
+    fn view(&self, endpoint: &Endpoint<H>, now: Time) -> View;
 }

@@ -16,15 +16,9 @@ use crate::connection::transport::{Connection as _, Link as _};
 use crate::endpoint::driver::Status;
 use crate::event::Event;
 use crate::host::Host;
-use crate::status::{Cause, CommonView, Progress, View, diagnose};
+use crate::status::{Cause, CommonView, Progress, diagnose};
 
 impl<H: Host> Endpoint<H> {
-    /// The node's state in its published form.
-    pub fn view(&self, driver: &dyn Status<H>) -> View {
-        let now = self.host.now();
-        driver.node_view(self, now).map_or_else(|| self.flat_view(driver, now), View::from)
-    }
-
     /// The part of the status that all roles have. `aggregator` is the one in use.
     pub fn common_view(&self, progress: Progress, aggregator: Option<PeerId>) -> CommonView {
         let link = self.links.linked_entries().find(|link| Some(link.entry.peer) == aggregator);
@@ -95,8 +89,7 @@ impl<H: Host> Endpoint<H> {
     pub(super) fn log_stalls(&mut self, driver: &dyn Status<H>) {
         let now = self.host.now();
         let stalled = driver.is_stalled(self, now);
-        let view = || driver.node_view(self, now).unwrap_or_else(|| (&self.flat_view(driver, now)).into());
-        let causes = if stalled { diagnose(&view()) } else { Vec::new() };
+        let causes = if stalled { diagnose(&driver.view(self, now)) } else { Vec::new() };
 
         // Some causes appear only beside `no-rounds`. If they counted as explanations, they would remove it and themselves.
         let is_explained =
@@ -115,49 +108,6 @@ impl<H: Host> Endpoint<H> {
         if names != self.stalls.logged {
             self.host.observe(if causes.is_empty() { Event::GoesOn } else { Event::Stalled { causes } });
             self.stalls.logged = names;
-        }
-    }
-
-    /// The view that [`Status::progress`] starts from.
-    pub(super) fn blank_view(&self, now: Time) -> View {
-        View {
-            params: self.config.build.params,
-            uptime: now.since(self.started),
-            announce_interval: self.config.announce_interval,
-            ..View::lonely(self.config.instance.name(), self.own.peer, self.own.role)
-        }
-    }
-
-    /// The view of a driver that fills in the flat form itself.
-    fn flat_view(&self, driver: &dyn Status<H>, now: Time) -> View {
-        let mut view = self.blank_view(now);
-        driver.progress(now, &mut view);
-        view.linked = self.linked_listeners();
-        view.aggregator = self.links.peers(Role::Aggregator).next();
-        view.uplinks = self.uplinks.iter().map(|uplink| uplink.peer).collect();
-        driver.describe(self, now, &mut view);
-        let is_member = |peer: &PeerId| view.voters.contains(peer) || view.roster.contains(peer);
-        if self.own.role == Role::Server {
-            view.with_server_list.extend(self.peers_with_list(|lists| lists.servers, is_member));
-        }
-        if self.own.role != Role::Client {
-            view.with_client_list.extend(self.peers_with_list(|lists| lists.clients, is_member));
-        }
-        let common = self.common_view(view.progress(), view.aggregator);
-        view.warnings.extend(common.warnings);
-        View {
-            aggregator_just_linked: common.aggregator_just_linked,
-            is_resuming: common.is_resuming,
-            hidden_round_age: common.hidden_round_age,
-            is_test: common.is_test,
-            evidence: common.evidence,
-            unfit_for: common.evidence_rejected_by,
-            refusing_aggregators: common.refusing_aggregators,
-            unlisted_by: common.unlisted_by,
-            offers: common.offers,
-            path: common.path,
-            link_notes: common.link_notes,
-            ..view
         }
     }
 }

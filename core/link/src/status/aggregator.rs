@@ -10,7 +10,7 @@ use super::history::HistoryStatus;
 use super::round::{RecordView, RoundView};
 
 /// What an aggregator or a standby knows about its servers, relays and clients.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct AggregatorView {
     /// The part that all roles have.
     pub common: CommonView,

@@ -3,8 +3,8 @@
 //! A node claims only what it enforces or has seen in a header. Only a server knows its own list of clients.
 
 use super::client::{ClientView, Floors};
-use super::node_view::NodeView;
 use super::server::ServerView;
+use super::view::View;
 
 /// Who can identify an author in any instance, besides servers.
 const OTHERS: &str = "by all other participants together, or by comparing many rounds";
@@ -13,23 +13,21 @@ const OTHERS: &str = "by all other participants together, or by comparing many r
 const UNLESS_LISTED: &str =
     "unless a server lists the clients, the aggregator can also fill a round with its own";
 
-pub(super) fn anonymity(view: &NodeView) -> String {
+pub(super) fn anonymity(view: &View) -> String {
     let floor = match view {
-        NodeView::Server(view) => return of_server(view),
-        NodeView::Client(ClientView { is_unpinned: true, .. }) => {
+        View::Server(view) => return of_server(view),
+        View::Client(ClientView { is_unpinned: true, .. }) => {
             return "this client pins no server, so a message may hide among no other client: any party that \
                     supplies its servers can identify the author"
                 .to_owned();
         }
-        NodeView::Client(ClientView { floors: Some(Floors { own, round }), .. }) => {
+        View::Client(ClientView { floors: Some(Floors { own, round }), .. }) => {
             format!(" (this client requires {own}, and its last round required {round})")
         }
-        NodeView::Aggregator(view) if !view.round.roster.is_empty() => {
+        View::Aggregator(view) if !view.round.roster.is_empty() => {
             format!(" (the last round required {})", view.round.min_participants)
         }
-        NodeView::Aggregator(_) | NodeView::Relay(_) | NodeView::Client(_) | NodeView::Reader(_) => {
-            String::new()
-        }
+        View::Aggregator(_) | View::Relay(_) | View::Client(_) | View::Reader(_) => String::new(),
     };
     format!(
         "a message hides among the participants of its round{floor}, less the dishonest ones; the author can be \

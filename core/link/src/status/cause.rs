@@ -19,25 +19,17 @@ use zipnet_core::types::id::{PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::message::Turnout;
 
-use super::node_view::NodeView;
-use super::readiness;
 use super::view::View;
 use crate::committee::founding::Step;
 
-/// Why a node is not ready. Empty if it is.
-#[must_use]
-pub fn causes(view: &View) -> Vec<Cause> {
-    readiness::causes(&view.into())
-}
-
 /// The faults that this node can see. Finding none does not make it ready.
-pub(crate) fn diagnose(view: &NodeView) -> Vec<Cause> {
+pub(crate) fn diagnose(view: &View) -> Vec<Cause> {
     let mut causes = match view {
-        NodeView::Server(view) => server::causes(view),
-        NodeView::Aggregator(view) => Vec::from_iter(aggregator::cause(view)),
-        NodeView::Relay(view) => relay::causes(view),
-        NodeView::Client(view) => client::causes(view),
-        NodeView::Reader(view) => reader::causes(view),
+        View::Server(view) => server::causes(view),
+        View::Aggregator(view) => Vec::from_iter(aggregator::cause(view)),
+        View::Relay(view) => relay::causes(view),
+        View::Client(view) => client::causes(view),
+        View::Reader(view) => reader::causes(view),
     };
     shared::attribute_to_evidence(view, &mut causes);
     shared::attribute_to_proxy(view, &mut causes);

@@ -11,7 +11,7 @@ use super::round::RecordView;
 use crate::connection::frame::{Refusal, Shortage};
 
 /// What a client knows about its part in rounds.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ClientView {
     /// The part that all roles have.
     pub common: CommonView,
@@ -65,7 +65,7 @@ pub struct Attendance {
 }
 
 /// A client's use of its relays.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RoutingView {
     /// The relays, in the client's order of preference.
     pub relays: Vec<PeerId>,

@@ -13,7 +13,7 @@ use crate::connection::offer::OfferView;
 use crate::connection::route::Path;
 
 /// What a node of any role knows about itself and its links.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct CommonView {
     /// The instance's name.
     pub instance: String,

@@ -61,16 +61,16 @@ impl NodeStatus {
         newest: Option<u64>,
     ) -> Self {
         let log_index = vitals.and_then(|vitals| vitals.applied);
-        let relay = view.relays.iter().find(|(relay, _)| *relay == peer);
+        let relay = view.relays().iter().find(|(relay, _)| *relay == peer);
         Self {
             peer: peer.to_string(),
             role: Name::Borrowed(match relay {
                 Some(_) => "relay",
-                None if view.standbys.contains(&peer) => "standby",
+                None if view.standbys().contains(&peer) => "standby",
                 None => role.name(),
             }),
-            leader: view.leader == Some(peer),
-            linked: view.answers(&peer) || relay.is_some_and(|(_, clients)| clients.is_some()),
+            leader: view.leader() == Some(peer),
+            linked: view.reaches(&peer) || relay.is_some_and(|(_, clients)| clients.is_some()),
             address: address.map(|address| address.0),
             build: vitals.map(|vitals| vitals.build.clone()).filter(|build| !build.is_empty()),
             log_index,
@@ -124,11 +124,17 @@ impl fmt::Display for Nodes {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::status::sample::{self, edit, parts};
 
     #[test]
     fn the_table_shows_lag_and_missing_links_and_escapes_what_peers_wrote() {
         let [me, behind, away] = [1, 2, 3].map(|number| PeerId([number; 32]));
-        let view = View { me, leader: Some(me), linked: [behind].into(), ..View::default() };
+        let view = edit!(
+            sample::lonely("", PeerId::default(), Role::Server),
+            common.me = me,
+            consensus.leader = Some(me),
+            linked = [behind].into()
+        );
         let row = |peer, address: &str, vitals: Option<Vitals>| {
             NodeStatus::of(
                 &view,

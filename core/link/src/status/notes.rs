@@ -11,9 +11,9 @@ use super::Diagnostic;
 use super::aggregator::AggregatorView;
 use super::cause::text::decline_hint;
 use super::client::ClientView;
-use super::node_view::NodeView;
 use super::reader::ReaderView;
 use super::server::{AggregatorChoice, Exclusions, ServerView};
+use super::view::View;
 use crate::committee::members::ServerState;
 use crate::connection::frame::Shortage;
 use crate::connection::offer::OfferView;
@@ -21,7 +21,7 @@ use crate::connection::offer::OfferView;
 /// How many absent clients a note names.
 const ABSENT_NAMED_MAX: usize = 16;
 
-pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
+pub(super) fn notes(view: &View) -> Vec<Diagnostic> {
     let warnings = view.common().warnings.iter();
     let mut notes =
         Notes(warnings.map(|warning| Diagnostic::new("warning", &[], warning.as_str())).collect());
@@ -31,9 +31,9 @@ pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
         notes.add("test-mode", &[], text);
     }
     match view {
-        NodeView::Server(view) => of_server(view, &mut notes),
-        NodeView::Aggregator(view) => of_aggregator(view, &mut notes),
-        NodeView::Relay(view) => {
+        View::Server(view) => of_server(view, &mut notes),
+        View::Aggregator(view) => of_aggregator(view, &mut notes),
+        View::Relay(view) => {
             notes.add(
                 "relay",
                 &[view.common.me],
@@ -41,8 +41,8 @@ pub(super) fn notes(view: &NodeView) -> Vec<Diagnostic> {
             );
             notes.client_list_missing(&view.with_client_list);
         }
-        NodeView::Client(view) => of_client(view, &mut notes),
-        NodeView::Reader(view) => of_reader(view, &mut notes),
+        View::Client(view) => of_client(view, &mut notes),
+        View::Reader(view) => of_reader(view, &mut notes),
     }
     notes.offers(&view.common().offers);
     notes.0

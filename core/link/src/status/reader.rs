@@ -8,7 +8,7 @@ use zipnet_core::types::id::{LogId, PeerId, Round};
 use super::common::CommonView;
 
 /// What a reader knows about the log that it follows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ReaderView {
     /// The part that all roles have.
     pub common: CommonView,

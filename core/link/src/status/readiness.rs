@@ -3,16 +3,17 @@
 use core::time::Duration;
 
 use super::cause::{Cause, diagnose};
-use super::node_view::NodeView;
+use super::view::View;
 
 /// Why a node is not ready. Empty only if it has the evidence.
-pub(super) fn causes(view: &NodeView) -> Vec<Cause> {
+#[must_use]
+pub fn causes(view: &View) -> Vec<Cause> {
     let diagnosed = diagnose(view);
     if diagnosed.is_empty() { Vec::from_iter(missing_evidence(view)) } else { diagnosed }
 }
 
-fn missing_evidence(view: &NodeView) -> Option<Cause> {
-    if let NodeView::Client(client) = view {
+fn missing_evidence(view: &View) -> Option<Cause> {
+    if let View::Client(client) = view {
         return (!client.attendance.is_recently_included).then_some(Cause::AwaitingInclusion);
     }
 

@@ -8,7 +8,7 @@ use super::common::CommonView;
 use super::round::RecordView;
 
 /// What a relay knows about its aggregators and clients.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RelayView {
     /// The part that all roles have.
     pub common: CommonView,

@@ -8,7 +8,7 @@ use zipnet_core::wire::broadcast::{self, Contents};
 use zipnet_core::wire::message::{Record, Turnout};
 
 /// Whether rounds finish in time. Cheap to compute.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Progress {
     /// How long the node has been running.
     pub uptime: Duration,
@@ -32,7 +32,7 @@ impl Progress {
 }
 
 /// The current round, as a server or an aggregator sees it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RoundView {
     /// What the round waits for, if one is open.
     pub open: Option<OpenRound>,

@@ -11,10 +11,10 @@ use super::common::CommonView;
 use super::damage::RecentDamage;
 use super::round::{OpenRound, RecordView, RoundView};
 use crate::committee::founding::{Step, is_majority_lost};
-use crate::committee::members::ServerState;
+use crate::committee::members::{Removal, ServerState};
 
 /// What a server knows about itself and its committee.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ServerView {
     /// The part that all roles have.
     pub common: CommonView,
@@ -71,7 +71,7 @@ pub struct ServerView {
 }
 
 /// Raft's leader and membership, as one server sees them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ConsensusView {
     /// The leader, if this server knows one.
     pub leader: Option<PeerId>,
@@ -104,7 +104,7 @@ pub struct ConsensusView {
 }
 
 /// The aggregators that a server's operator has chosen.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct AggregatorChoice {
     /// The first entry of `ZIPNET_AGGREGATOR`.
     pub configured: Option<PeerId>,
@@ -132,7 +132,7 @@ pub struct Admission {
 }
 
 /// The clients that servers keep out of rounds, or should.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Exclusions {
     /// How many clients one server may exclude.
     pub quota: usize,
@@ -149,6 +149,37 @@ pub struct Exclusions {
 }
 
 impl ServerView {
+    /// The servers that are not retired, possibly with duplicates.
+    pub(super) fn members(&self) -> impl Iterator<Item = PeerId> {
+        let listed = self.servers.keys().filter(|server| self.is_listed(server));
+        self.consensus.voters.iter().chain(&self.consensus.learners).chain(listed).copied()
+    }
+
+    fn is_listed(&self, server: &PeerId) -> bool {
+        self.servers.get(server).is_some_and(|state| *state != ServerState::Retired)
+    }
+
+    /// This server's own state in the log.
+    #[must_use]
+    pub fn own_state(&self) -> Option<ServerState> {
+        self.servers.get(&self.common.me).copied()
+    }
+
+    /// Whether this voter's vote can be cast, as far as this server knows.
+    #[must_use]
+    pub fn can_vote(&self, voter: &PeerId) -> bool {
+        self.reaches(voter) && !self.consensus.old_disks.contains(voter)
+    }
+
+    /// The input for [`crate::committee::members::may_retire`].
+    #[must_use]
+    pub fn removal(&self, target: PeerId, dead: bool) -> Removal {
+        let voters = self.consensus.voters.clone();
+        let is_alive = |peer: &&PeerId| self.can_vote(peer) || (**peer == target && self.reaches(peer));
+        let alive = voters.iter().chain([&target]).filter(is_alive).copied().collect();
+        Removal { voters, alive, asked: self.common.me, target, listed: self.is_listed(&target), dead }
+    }
+
     /// Whether a peer is this server or is linked with it.
     pub(super) fn reaches(&self, peer: &PeerId) -> bool {
         *peer == self.common.me || self.linked.contains(peer)

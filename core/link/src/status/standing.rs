@@ -1,6 +1,8 @@
 //! A client's status in one word, as a member needs to know it.
 
-use super::cause::{Cause, causes};
+use super::cause::Cause;
+use super::client::ClientView;
+use super::readiness::causes;
 use super::view::View;
 use crate::connection::frame::{Refusal, Shortage};
 
@@ -39,7 +41,8 @@ impl Standing {
     /// The standing of the client that has this status.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        let (causes, attendance) = (causes(view), &view.attendance);
+        let Some(ClientView { attendance, .. }) = view.client() else { return Self::Unable };
+        let causes = causes(view);
         let has = |names: &[&str]| causes.iter().map(Cause::name).any(|name| names.contains(&name));
         if has(&[
             "no-aggregator-known",
@@ -86,18 +89,19 @@ mod tests {
 
     use super::*;
     use crate::sample::peer;
+    use crate::status::sample::{self, parts};
 
     #[test]
     fn a_linked_client_counts_as_refused_only_if_a_peer_has_refused_its_own_evidence() {
-        let mut view = View::lonely("acme", peer(1), Role::Client);
-        view.aggregator = Some(peer(9));
-        view.linked.insert(peer(9));
-        view.enrolled = true;
-        view.uptime = core::time::Duration::from_secs(60);
-        view.unfit_for.insert(peer(2));
+        let mut view = sample::lonely("acme", peer(1), Role::Client);
+        parts(&mut view).common().aggregator = Some(peer(9));
+        parts(&mut view).linked().insert(peer(9));
+        parts(&mut view).client().is_registered = true;
+        parts(&mut view).progress().uptime = core::time::Duration::from_secs(60);
+        parts(&mut view).common().evidence_rejected_by.insert(peer(2));
         assert_eq!(Standing::of(&view), Standing::Unable);
 
-        view.attendance.refusals.extend([Refusal::Attestation]);
+        parts(&mut view).client().attendance.refusals.extend([Refusal::Attestation]);
         assert_eq!(Standing::of(&view), Standing::Refused(Refusal::Attestation));
     }
 }

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::PeerId;
-use zipnet_link::status::View;
+use zipnet_link::status::{ServerView, View};
 
-use crate::server::members::{ServerState, majority, may_retire};
+use crate::server::members::{majority, may_retire};
 
 /// An operation that the operator is considering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl Plan {
     /// Predicts the outcome of `step`.
     #[must_use]
     pub fn of(view: &View, step: Step) -> Self {
-        if view.voters.is_empty() {
+        let Some(view) = view.server().filter(|view| !view.consensus.voters.is_empty()) else {
             return Self {
                 safe: false,
                 rounds: Rounds::Stop,
@@ -79,12 +79,12 @@ impl Plan {
                 ],
                 may_leave: 0,
             };
-        }
+        };
         match step {
-            Step::Stop(peer) if view.aggregator == Some(peer) => stop_aggregator(view),
+            Step::Stop(peer) if view.common.aggregator == Some(peer) => stop_aggregator(view),
             Step::Stop(peer) | Step::ReplaceDisk(peer) if !is_server(view, peer) => {
                 let refusal = format!("refused: {} is not a server of this committee", peer.short());
-                refused(vec![refusal], alive(view, None), view.voters.len())
+                refused(vec![refusal], alive(view, None), view.consensus.voters.len())
             }
             Step::Stop(server) => stop(view, server),
             Step::ReplaceDisk(server) => replace_disk(view, server),
@@ -95,15 +95,15 @@ impl Plan {
 }
 
 /// The number of voters that can vote, excluding `away`.
-fn alive(view: &View, away: Option<PeerId>) -> usize {
-    view.voters.iter().filter(|voter| view.can_vote(voter) && Some(**voter) != away).count()
+fn alive(view: &ServerView, away: Option<PeerId>) -> usize {
+    view.consensus.voters.iter().filter(|voter| view.can_vote(voter) && Some(**voter) != away).count()
 }
 
 /// Whether `peer` is a known server of this committee.
-fn is_server(view: &View, peer: PeerId) -> bool {
-    view.me == peer
-        || view.voters.contains(&peer)
-        || view.learners.contains(&peer)
+fn is_server(view: &ServerView, peer: PeerId) -> bool {
+    view.common.me == peer
+        || view.consensus.voters.contains(&peer)
+        || view.consensus.learners.contains(&peer)
         || view.servers.contains_key(&peer)
 }
 
@@ -118,8 +118,8 @@ const fn spare(alive: usize, voters: usize) -> usize {
 }
 
 /// The effect on rounds when `server` has gone. Its own floor goes with it.
-fn rounds(view: &View, server: PeerId, going: Going, consequences: &mut Vec<String>) -> Rounds {
-    let remaining = view.roster.iter().filter(|listed| **listed != server).count();
+fn rounds(view: &ServerView, server: PeerId, going: Going, consequences: &mut Vec<String>) -> Rounds {
+    let remaining = view.round.roster.iter().filter(|listed| **listed != server).count();
     if let Some(floor) = floor_without(view, server)
         && remaining < floor
     {
@@ -148,36 +148,27 @@ fn rounds(view: &View, server: PeerId, going: Going, consequences: &mut Vec<Stri
     outcome
 }
 
-/// The largest roster floor that a server other than `server` sets. If the view does not say which servers set its
-/// floor, that floor is taken to remain.
-fn floor_without(view: &View, server: PeerId) -> Option<usize> {
-    if !view.server_floors.is_empty() {
-        let others = view.server_floors.iter().filter(|(other, _)| **other != server);
-        return others.filter_map(|(_, floor)| usize::try_from(*floor).ok()).max();
-    }
-    // If only departed servers set a floor, a node's `min_servers` counts the others, and falls when one of them goes.
-    // `roster_floor` is then the same count, less the node itself until it has registered after a restart.
-    let floor = usize::try_from(view.min_servers?).ok()?;
-    let is_count = view.servers.values().any(|state| *state == ServerState::Departed)
-        && floor.abs_diff(view.roster_floor) <= 1;
-    (!is_count).then_some(floor)
+/// The largest roster floor that a server other than `server` sets.
+fn floor_without(view: &ServerView, server: PeerId) -> Option<usize> {
+    let others = view.server_floors.iter().filter(|(other, _)| **other != server);
+    others.filter_map(|(_, floor)| usize::try_from(*floor).ok()).max()
 }
 
 /// The effect on rounds until a server is back.
-fn without(view: &View, server: PeerId, consequences: &mut Vec<String>) -> Rounds {
-    if view.roster.contains(&server) {
+fn without(view: &ServerView, server: PeerId, consequences: &mut Vec<String>) -> Rounds {
+    if view.round.roster.contains(&server) {
         rounds(view, server, Going::Departs, consequences)
     } else {
         Rounds::GoOn
     }
 }
 
-fn stop_aggregator(view: &View) -> Plan {
-    let (voters, left) = (view.voters.len(), alive(view, None));
+fn stop_aggregator(view: &ServerView) -> Plan {
+    let (voters, left) = (view.consensus.voters.len(), alive(view, None));
     let needed = majority(voters);
     let safe = left >= needed;
     let (rounds, consequence) = if safe {
-        let pause = if view.standbys.iter().any(|standby| view.linked.contains(standby)) {
+        let pause = if view.aggregators.standbys.iter().any(|standby| view.linked.contains(standby)) {
             "no round is finalized until a standby has taken over; clients keep their messages until then"
         } else {
             "no round is finalized until the aggregator is back; clients keep their messages until then"
@@ -194,10 +185,10 @@ fn stop_aggregator(view: &View) -> Plan {
     Plan { safe, rounds, consequences: vec![consequence], may_leave: spare(left, voters) }
 }
 
-fn stop(view: &View, server: PeerId) -> Plan {
-    let (voters, name) = (view.voters.len(), server.short());
+fn stop(view: &ServerView, server: PeerId) -> Plan {
+    let (voters, name) = (view.consensus.voters.len(), server.short());
     let mut consequences = Vec::new();
-    let is_voter = view.voters.contains(&server);
+    let is_voter = view.consensus.voters.contains(&server);
     let left = alive(view, Some(server));
     let quorum = left >= majority(voters);
     if !is_voter {
@@ -207,7 +198,7 @@ fn stop(view: &View, server: PeerId) -> Plan {
             "{left} of {voters} votes remain and {} are needed: the committee keeps its majority",
             majority(voters)
         ));
-        if view.leader == Some(server) {
+        if view.consensus.leader == Some(server) {
             consequences.push(format!(
                 "server {name} is the leader and hands over; a new leader is elected within seconds"
             ));
@@ -226,20 +217,21 @@ fn stop(view: &View, server: PeerId) -> Plan {
 }
 
 /// Disks are replaced one at a time, because a majority of the voters must keep the committed log.
-fn replace_disk(view: &View, server: PeerId) -> Plan {
-    let (voters, name) = (view.voters.len(), server.short());
+fn replace_disk(view: &ServerView, server: PeerId) -> Plan {
+    let (voters, name) = (view.consensus.voters.len(), server.short());
     let left = alive(view, Some(server));
-    let others: Vec<_> = view.old_disks.iter().filter(|other| **other != server).map(PeerId::short).collect();
+    let others: Vec<_> =
+        view.consensus.old_disks.iter().filter(|other| **other != server).map(PeerId::short).collect();
     let mut refusals = Vec::new();
     if !others.is_empty() {
         refusals.push(format!(
             "refused: the vote of server {} still belongs to its lost disk: run zipnet wait vote there first",
             others.join(", ")
         ));
-    } else if !view.members_settled {
+    } else if !view.consensus.is_settled {
         refusals.push("refused: a membership change is in progress: try again in a few seconds".to_owned());
     }
-    if view.voters.contains(&server) && left < majority(voters) {
+    if view.consensus.voters.contains(&server) && left < majority(voters) {
         refusals.push(format!(
             "refused: replacing this disk would lose the log, since {left} of {voters} votes remain and {} \
              are needed",
@@ -250,7 +242,7 @@ fn replace_disk(view: &View, server: PeerId) -> Plan {
         return refused(refusals, left, voters);
     }
     let mut consequences = Vec::new();
-    if view.voters.contains(&server) {
+    if view.consensus.voters.contains(&server) {
         consequences.push(format!(
             "{left} of {voters} votes remain and {} are needed: the committee keeps its majority",
             majority(voters)
@@ -268,12 +260,12 @@ fn replace_disk(view: &View, server: PeerId) -> Plan {
     Plan { safe: true, rounds, consequences, may_leave: spare(left, voters) }
 }
 
-fn remove(view: &View, server: PeerId) -> Plan {
+fn remove(view: &ServerView, server: PeerId) -> Plan {
     let dead = !view.removal(server, false).alive.contains(&server);
-    let remaining: BTreeSet<_> = view.voters.iter().filter(|voter| **voter != server).collect();
+    let remaining: BTreeSet<_> = view.consensus.voters.iter().filter(|voter| **voter != server).collect();
     let left = alive(view, Some(server));
     match may_retire(&view.removal(server, dead), &Strict) {
-        Err(sentence) => refused(vec![format!("refused: {sentence}")], left, view.voters.len()),
+        Err(sentence) => refused(vec![format!("refused: {sentence}")], left, view.consensus.voters.len()),
         Ok(advice) => {
             let mut consequences = vec![format!(
                 "{} servers have a vote afterwards and {} are needed; {left} of them are reachable",
@@ -299,8 +291,8 @@ fn remove(view: &View, server: PeerId) -> Plan {
     }
 }
 
-fn add(view: &View) -> Plan {
-    let (present, answering) = (view.voters.len(), alive(view, None));
+fn add(view: &ServerView) -> Plan {
+    let (present, answering) = (view.consensus.voters.len(), alive(view, None));
     if answering < majority(present) {
         let refusal = format!(
             "refused: {answering} of {present} voters are reachable and {} are needed to add a voter",
@@ -344,16 +336,18 @@ mod tests {
 
     use super::*;
     use crate::sample::peer;
+    use crate::server::members::ServerState;
+    use crate::view_sample::{self as sample, edit, parts};
 
     fn committee(size: u8) -> View {
-        View {
-            leader: Some(peer(2)),
-            voters: (1..=size).map(peer).collect(),
-            servers: (1..=size).map(|number| (peer(number), ServerState::Registered)).collect(),
-            linked: (2..=size).map(peer).collect(),
-            roster: (1..=size).map(peer).collect(),
-            ..View::lonely("acme.mainnet", peer(1), Role::Server)
-        }
+        edit!(
+            sample::lonely("acme.mainnet", peer(1), Role::Server),
+            consensus.leader = Some(peer(2)),
+            consensus.voters = (1..=size).map(peer).collect(),
+            server.servers = (1..=size).map(|number| (peer(number), ServerState::Registered)).collect(),
+            linked = (2..=size).map(peer).collect(),
+            roster = (1..=size).map(peer).collect()
+        )
     }
 
     #[test]
@@ -368,7 +362,7 @@ mod tests {
     #[test]
     fn stopping_a_second_one_stops_the_committee() {
         let mut view = committee(3);
-        view.linked.remove(&peer(3));
+        parts(&mut view).linked().remove(&peer(3));
         let plan = Plan::of(&view, Step::Stop(peer(2)));
         assert!(!plan.safe && plan.rounds == Rounds::Stop, "{plan}");
         assert!(plan.consequences[0].starts_with("the committee stops until it is back: 1 of 3"), "{plan}");
@@ -380,7 +374,7 @@ mod tests {
         assert!(plan.safe && plan.to_string().contains("until zipnet wait vote"), "{plan}");
         // Server 2's disk is being replaced: it is linked, but cannot vote.
         for size in [3, 5] {
-            let view = View { old_disks: [peer(2)].into(), ..committee(size) };
+            let view = edit!(committee(size), consensus.old_disks = [peer(2)].into());
             let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
             assert!(
                 !plan.safe && plan.consequences[0].contains("run zipnet wait vote there first"),
@@ -388,16 +382,16 @@ mod tests {
             );
             assert!(Plan::of(&view, Step::ReplaceDisk(peer(2))).safe, "there is nothing on it that counts");
         }
-        let view = View { old_disks: [peer(2)].into(), ..committee(3) };
+        let view = edit!(committee(3), consensus.old_disks = [peer(2)].into());
         let plan = Plan::of(&view, Step::ReplaceDisk(peer(3)));
         assert!(plan.consequences[1].contains("would lose the log, since 1 of 3 votes remain"), "{plan}");
         assert!(!Plan::of(&view, Step::Stop(peer(3))).safe, "nor may another one be away");
         // A membership change is in progress.
-        let view = View { members_settled: false, ..committee(3) };
+        let view = edit!(committee(3), consensus.is_settled = false);
         assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);
         // Another server is unreachable.
         let mut view = committee(3);
-        view.linked.remove(&peer(2));
+        parts(&mut view).linked().remove(&peer(2));
         assert!(!Plan::of(&view, Step::ReplaceDisk(peer(3))).safe);
         assert!(Plan::of(&view, Step::ReplaceDisk(peer(2))).safe, "it is the one that lost its disk");
     }
@@ -415,7 +409,7 @@ mod tests {
         let plan = Plan::of(&view, Step::Remove(peer(3)));
         assert_eq!(plan.rounds, Rounds::GoOn, "{plan}");
         assert!(plan.to_string().contains("clients are notified of the retirement and continue"), "{plan}");
-        view.linked.remove(&peer(3));
+        parts(&mut view).linked().remove(&peer(3));
         let plan = Plan::of(&view, Step::Remove(peer(3)));
         assert_eq!(plan.rounds, Rounds::ClientsDecide, "{plan}");
         assert!(plan.to_string().contains("until another server has joined or they are restarted"), "{plan}");
@@ -424,31 +418,13 @@ mod tests {
     #[test]
     fn floors_decide_whether_rounds_go_on() {
         let mut view = committee(4);
-        view.server_floors = [(peer(1), 3), (peer(2), 4)].into();
+        parts(&mut view).server().server_floors = [(peer(1), 3), (peer(2), 4)].into();
         assert_eq!(Plan::of(&view, Step::Stop(peer(2))).rounds, Rounds::ClientsDecide);
-        view.server_floors.insert(peer(3), 4);
+        parts(&mut view).server().server_floors.insert(peer(3), 4);
         let plan = Plan::of(&view, Step::Stop(peer(2)));
         assert_eq!(plan.rounds, Rounds::Pause);
         assert!(plan.to_string().contains("rounds pause"), "{plan}");
         assert_eq!(Plan::of(&view, Step::Remove(peer(2))).rounds, Rounds::Pause);
-    }
-
-    #[test]
-    fn min_servers_is_the_floor_of_a_view_without_server_floors() {
-        let four = || View { min_servers: Some(4), ..committee(4) };
-        let mut departed = four();
-        departed.servers.insert(peer(5), ServerState::Departed);
-        for (case, view, pauses) in [
-            ("too few remain", four(), true),
-            ("enough remain", View { min_servers: Some(3), ..four() }, false),
-            ("with the same roster floor", View { roster_floor: 4, ..four() }, true),
-            ("beside a departed server", departed.clone(), true),
-            ("set by the stopping server", View { server_floors: [(peer(2), 4)].into(), ..four() }, false),
-            ("set by a departed server", View { roster_floor: 4, ..departed.clone() }, false),
-            ("the same after a restart", View { roster_floor: 3, ..departed }, false),
-        ] {
-            assert_eq!(Plan::of(&view, Step::Stop(peer(2))).rounds == Rounds::Pause, pauses, "{case}");
-        }
     }
 
     #[test]
@@ -457,7 +433,7 @@ mod tests {
         assert!(plan.safe && plan.may_leave == 1, "{plan}");
         assert!(plan.to_string().contains("4 servers remain: an even number"), "{plan}");
         let mut view = committee(3);
-        view.linked.remove(&peer(2));
+        parts(&mut view).linked().remove(&peer(2));
         let plan = Plan::of(&view, Step::Remove(peer(3)));
         assert!(!plan.safe && plan.consequences[0].contains("majority would be lost"), "{plan}");
         assert_eq!(plan.rounds, Rounds::Refused);
@@ -474,7 +450,7 @@ mod tests {
 
     #[test]
     fn nobody_is_added_without_a_majority() {
-        let view = View { linked: BTreeSet::new(), ..committee(3) };
+        let view = edit!(committee(3), linked = BTreeSet::new());
         let plan = Plan::of(&view, Step::Add);
         assert!(!plan.safe && plan.rounds == Rounds::Refused, "{plan}");
         assert!(
@@ -485,14 +461,14 @@ mod tests {
 
     #[test]
     fn rounds_pause_without_the_aggregator_and_strangers_are_refused() {
-        let view = View { aggregator: Some(peer(9)), ..committee(3) };
+        let view = edit!(committee(3), common.aggregator = Some(peer(9)));
         let plan = Plan::of(&view, Step::Stop(peer(9)));
         assert!(plan.safe && plan.rounds == Rounds::Pause, "{plan}");
         assert!(
             plan.consequences[0].starts_with("no round is finalized until the aggregator is back"),
             "{plan}"
         );
-        let lonely = View { linked: BTreeSet::new(), ..view.clone() };
+        let lonely = edit!(view.clone(), linked = BTreeSet::new());
         let plan = Plan::of(&lonely, Step::Stop(peer(9)));
         assert!(!plan.safe && plan.rounds == Rounds::Stop, "{plan}");
         for step in [
@@ -509,7 +485,7 @@ mod tests {
 
     #[test]
     fn a_server_outside_any_committee_does_not_guess() {
-        let plan = Plan::of(&View::lonely("a", peer(1), Role::Server), Step::Add);
+        let plan = Plan::of(&sample::lonely("a", peer(1), Role::Server), Step::Add);
         assert!(!plan.safe, "{plan}");
     }
 }

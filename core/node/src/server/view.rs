@@ -15,8 +15,8 @@ use zipnet_link::endpoint::driver::Status;
 use zipnet_link::host::lock;
 use zipnet_link::status::own_rounds::series_status;
 use zipnet_link::status::{
-    Admission, AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, NodeView, OpenRound, Progress,
-    RecordView, RoundView, ServerView, announced_repeat,
+    Admission, AggregatorChoice, Awaits, ConsensusView, Exclusions, Finalized, OpenRound, Progress,
+    RecordView, RoundView, ServerView, View, announced_repeat,
 };
 
 use super::ServerDriver;
@@ -37,7 +37,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             || server.diverged_at().is_some()
     }
 
-    fn node_view(&self, node: &Node<W, C>, now: Time) -> Option<NodeView> {
+    fn view(&self, node: &Node<W, C>, now: Time) -> View {
         let member = lock(&self.member);
         let server = &member.server;
         let (committee, params) = (server.committee(), &node.own.params);
@@ -60,7 +60,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         let records = committee.records().iter();
         let records =
             records.map(|kept| RecordView::with_params(params, &kept.record, kept.digest, kept.confirmed()));
-        Some(NodeView::Server(Box::new(ServerView {
+        View::Server(Box::new(ServerView {
             common,
             linked: node.linked_listeners(),
             group: node.config.group(),
@@ -98,7 +98,7 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             with_client_list: node.peers_with_list(|lists| lists.clients, is_member),
             consensus,
             round,
-        })))
+        }))
     }
 }
 

@@ -69,15 +69,17 @@ impl Survey {
         applied: Option<u64>,
     ) -> Nodes {
         let now = node.host.now();
-        let own = (view.role == Role::Server).then_some(view.me);
-        let servers: BTreeSet<_> = view.known_servers().chain(own).collect();
+        let own = (view.role() == Role::Server).then_some(view.common().me);
+        let mut servers = view.known_servers();
+        servers.extend(own);
         let mut all: Vec<_> = servers.iter().map(|server| (*server, Role::Server)).collect();
-        let aggregator = if view.role == Role::Aggregator { Some(view.me) } else { view.aggregator };
+        let aggregator =
+            if view.role() == Role::Aggregator { Some(view.common().me) } else { view.common().aggregator };
         all.extend(aggregator.map(|aggregator| (aggregator, Role::Aggregator)));
-        all.extend(view.standbys.iter().map(|standby| (*standby, Role::Aggregator)));
-        all.extend(view.relays.iter().map(|(relay, _)| (*relay, Role::Aggregator)));
+        all.extend(view.standbys().iter().map(|standby| (*standby, Role::Aggregator)));
+        all.extend(view.relays().iter().map(|(relay, _)| (*relay, Role::Aggregator)));
         if self.asked_at.is_none_or(|at| now.since(at) >= CACHED_FOR) {
-            let answers = [(view.me, vitals(node, applied))].into();
+            let answers = [(view.common().me, vitals(node, applied))].into();
             *self = Self { asked_at: Some(now), pending: BTreeSet::new(), answers };
             let is_wanted = |peer: &PeerId| all.iter().any(|(it, _)| it == peer);
             for link in node.links.linked_entries().filter(|link| is_wanted(&link.entry.peer)) {
@@ -88,7 +90,7 @@ impl Survey {
         let address = |peer: &PeerId| {
             let said = node.links.hello(peer).and_then(|hello| hello.address.clone());
             let known = said.or_else(|| node.book.get(peer)?.address.clone());
-            if *peer == view.me { node.address().cloned() } else { known }
+            if *peer == view.common().me { node.address().cloned() } else { known }
         };
         let newest = self.answers.values().filter_map(|vitals| vitals.applied).max();
         let row = |(peer, role): (PeerId, Role)| {

@@ -63,7 +63,8 @@ impl Archive {
         }
 
         let has_stored = self.counters.records.load(Ordering::Relaxed) > 0;
-        let has_new_round = view.finalized.is_some_and(|round| round.age + BACKLOG < connected_for);
+        let has_new_round =
+            view.common().progress.finalized.is_some_and(|round| round.age + BACKLOG < connected_for);
         if status.ready && !(has_stored && has_new_round) {
             let text =
                 "the archive has stored no confirmed record of a round that has finished since it started";

@@ -62,16 +62,16 @@ fn facts(view: &View, status: &Status) -> Html {
         .map_or_else(|| "since this node started".to_owned(), |age| format!("{age} s ago"));
     let participants = status.finalized_participants.map_or_else(none, |count| count.to_string());
     let floor = status.known_floor().map(|floor| format!("a round needs {floor}")).unwrap_or_default();
-    let sizes = match view.params.code() {
+    let sizes = match view.common().params.code() {
         Some(code) => format!("up to {} bytes", code.max_message_bytes()),
-        None => format!("{} × {} bytes", view.params.num_slots(), view.params.slot_bytes()),
+        None => format!("{} × {} bytes", view.common().params.num_slots(), view.common().params.slot_bytes()),
     };
     html! {
         dl {
             (fact("Last round", round(status.finalized_round), age))
             (fact("Participants", participants, floor))
-            (fact("Layout", view.params.layout().to_string(), sizes))
-            @if view.role != Role::Client {
+            (fact("Layout", view.common().params.layout().to_string(), sizes))
+            @if view.role() != Role::Client {
                 (fact("Open round", round(status.open_round), status.awaits.clone().unwrap_or_default()))
                 (fact("Clients", status.clients.to_string(), "registered".to_owned()))
             }
@@ -101,17 +101,17 @@ fn node_table(nodes: &Nodes, me: &str) -> Html {
 
 fn rounds(view: &View) -> Html {
     html! {
-        @if !view.records.is_empty() {
+        @if !view.records().is_empty() {
             h2 { "Recent rounds" }
             table {
                 thead {
                     tr {
                         th { "round" } th { "participants" } th { "servers" } th { "confirmed" }
-                        @if view.params.code().is_some() { th { "verdict" } }
+                        @if view.common().params.code().is_some() { th { "verdict" } }
                     }
                 }
                 tbody {
-                    @for record in view.records.iter().rev().take(8) {
+                    @for record in view.records().iter().rev().take(8) {
                         tr {
                             td { (record.round) }
                             td { (record.participants) }
@@ -129,12 +129,16 @@ fn rounds(view: &View) -> Html {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::view_sample::{self as sample, edit, parts};
 
     #[test]
     fn text_of_operators_and_peers_stays_text() {
         let hostile = "<script>alert(1)</script>";
-        let view =
-            View { instance: hostile.to_owned(), warnings: vec![hostile.to_owned()], ..View::default() };
+        let view = edit!(
+            sample::lonely("", zipnet_core::types::id::PeerId::default(), Role::Server),
+            common.instance = hostile.to_owned(),
+            common.warnings = vec![hostile.to_owned()]
+        );
         let node = NodeStatus {
             address: Some(hostile.to_owned()),
             build: Some(hostile.to_owned()),

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_link::config::{Part, ServerPart};
-use zipnet_link::status::{Cause, causes};
+use zipnet_link::status::{Cause, ServerView, causes};
 
 use super::process::{Process, Stage};
 use super::{Matters, RELINKED, Reading, matters, same};
@@ -83,17 +83,18 @@ pub(super) fn check_links(own: &Process, shown: &Matters<'_>) -> Result<(), Stri
 /// Checks a server's causes against its settings, its links and the rounds that it has logged.
 fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -> Result<(), String> {
     let Reading { now, view, status, own, all, cluster, .. } = *reading;
-    let (me, voters) = (&own.peer, &view.voters);
+    let Some(server @ ServerView { consensus, .. }) = view.server() else { return Ok(()) };
+    let (me, voters) = (&own.peer, &consensus.voters);
     let standing = |peer: &PeerId| {
         let row = status.servers.iter().find(|row| row.peer == peer.to_string());
         row.map_or("unknown", |row| &*row.standing)
     };
     let unable: BTreeSet<_> =
-        voters.iter().filter(|it| !own.reaches(it) || view.old_disks.contains(it)).copied().collect();
+        voters.iter().filter(|it| !own.reaches(it) || consensus.old_disks.contains(it)).copied().collect();
     let has_quorum = 2 * unable.len() < voters.len();
     let active =
         status.servers.iter().filter(|row| ["registered", "leaving"].contains(&&*row.standing)).count();
-    let is_aggregator_away = view.aggregator.is_some_and(|aggregator| !own.reaches(&aggregator));
+    let is_aggregator_away = view.common().aggregator.is_some_and(|aggregator| !own.reaches(&aggregator));
     // The cause is what the open round waits for, or what an abandoned one lacked. Before a round was finalized,
     // that may be one whose opening the server has not logged.
     let rounds = || own.applied.round.iter().chain(&own.applied.abandoned);
@@ -104,7 +105,7 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     let hides_peers = shown.contains_key("evidence-refused");
     each_applies(shown, |cause, peers| match cause {
         "no-quorum" => !has_quorum && (*peers == unable || hides_peers && peers.is_subset(&unable)),
-        "election" => view.leader.is_none() && has_quorum,
+        "election" => view.leader().is_none() && has_quorum,
         "link-cut" => {
             // A link that only one end has accepted is still cut.
             let is_linked = |peer: &PeerId| {
@@ -122,13 +123,13 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
         "first-voters" => voters.len() < part.first_voters as usize && own.progress.count == 0,
         "aggregator-away" => is_aggregator_away,
         "aggregator-not-named" => {
-            own.approved.or(part.aggregator).is_some_and(|it| view.aggregator != Some(it))
+            own.approved.or(part.aggregator).is_some_and(|it| view.common().aggregator != Some(it))
         }
         // Rounds can lack servers only if an operator has asked for a minimum.
         "too-few-servers" => {
             (all.has_roster_floor || cluster.has_had_byzantine_node())
-                && view.open.is_none()
-                && active < view.roster_floor
+                && server.round.open.is_none()
+                && active < server.roster_floor
         }
         "unlisted-clients" => own.has_client_list && ["registered", "leaving"].contains(&standing(me)),
         "too-few-counted" => own.has_had_pending && was_awaited(Stage::Partials, &[*me].into()),
@@ -147,8 +148,9 @@ fn check_server(reading: &Reading<'_>, part: &ServerPart, shown: &Matters<'_>) -
     }
     let is_stalled = own.progress.is_stalled(now) == Some(true);
     // The voters that a new disk has received so far say nothing about the majority of today's voters.
-    let is_catching_up = view.old_disks.contains(me) && view.voters_are_outdated && !view.leader_is_silent;
-    if !has_quorum && !is_catching_up && (is_stalled || view.leader.is_none()) {
+    let is_catching_up =
+        consensus.old_disks.contains(me) && consensus.voters_are_outdated && !consensus.leader_is_silent;
+    if !has_quorum && !is_catching_up && (is_stalled || view.leader().is_none()) {
         has_one(shown, &["no-quorum"])?;
     }
     if is_stalled && is_aggregator_away {

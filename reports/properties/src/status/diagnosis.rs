@@ -4,6 +4,7 @@
 
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Part;
+use zipnet_link::status::View;
 
 use super::process::Process;
 use super::{Reading, is_overdue};
@@ -17,8 +18,9 @@ pub(super) fn check(reading: &Reading<'_>) -> Result<(), String> {
 /// taken over, so it may add the other one.
 fn check_relay(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { view, status, .. } = *reading;
-    let stalled = view.relaying.as_ref().filter(|_| view.aggregator.is_some() && is_overdue(view));
-    let cause = match stalled.and_then(|it| is_left_out(reading, &it.unaccepted_by)) {
+    let View::Relay(relay) = view else { return Ok(()) };
+    let is_stalled = relay.common.aggregator.is_some() && is_overdue(view);
+    let cause = match is_stalled.then(|| is_left_out(reading, &relay.unaccepted_by)).flatten() {
         Some(true) => "relay-unused",
         Some(false) => "no-broadcast",
         None => return Ok(()),
@@ -47,9 +49,14 @@ fn is_left_out(Reading { own, all, cluster, .. }: &Reading<'_>, unaccepted_by: &
 /// A peer that refuses a node's evidence is named with its true role, if the node can know that.
 fn check_roles(Reading { view, status, own, all, .. }: &Reading<'_>) -> Result<(), String> {
     let Some(cause) = status.causes.iter().find(|it| it.name == "evidence-refused") else { return Ok(()) };
-    for peer in &view.unfit_for {
-        let is_configured = view.uplinks.contains(peer) || view.relays.iter().any(|(it, _)| it == peer);
-        let is_known = view.aggregator == Some(*peer) || view.refusing_aggregators.contains(peer);
+    for peer in &view.common().evidence_rejected_by {
+        let is_configured = match view {
+            View::Relay(relay) => relay.aggregators.contains(peer),
+            View::Client(client) => client.routing.iter().any(|routing| routing.relays.contains(peer)),
+            _ => view.relays().iter().any(|(it, _)| it == peer),
+        };
+        let is_known =
+            view.common().aggregator == Some(*peer) || view.common().refusing_aggregators.contains(peer);
         let is_aggregator = if is_configured { own.is_relay() } else { is_known };
         let role = match all.process_of(peer).map(|other| (&other.part, other.is_relay())) {
             Some((Part::Server(_), _)) if !is_configured && !is_known => "server",

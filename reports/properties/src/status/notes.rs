@@ -89,13 +89,14 @@ fn of_server(
     part: &ServerPart,
     expected: &mut Expected<'_>,
 ) {
+    let Some(server) = view.server() else { return };
     expected.undecided.extend(OF_SERVER_VIEW);
     let needed =
-        (view.min_participants as usize).saturating_sub(own.pending_clients).max(view.own_floor as usize);
+        (view.min_participants() as usize).saturating_sub(own.pending_clients).max(server.own_floor as usize);
     expected.note("floor-exceeds-list", own.listed_clients.is_some_and(|listed| listed < needed));
     expected.note("clients-pending", own.pending_clients > 0);
     expected.note("new-log-set", part.new_log);
-    for voter in view.voters.iter().filter(|voter| !own.reaches(voter)) {
+    for voter in server.consensus.voters.iter().filter(|voter| !own.reaches(voter)) {
         let mut rows = status.servers.iter().filter(|row| row.peer == voter.to_string());
         let is_retired = rows.any(|row| row.standing == "leaving" || row.standing == "retired");
         expected.about(if is_retired { "vote-about-to-be-removed" } else { "vote-still-counts" }, [*voter]);
@@ -103,9 +104,9 @@ fn of_server(
     let listed = || part.aggregator.iter().chain(&part.standbys).copied();
     match own.approved.filter(|approved| listed().all(|it| it != *approved)) {
         Some(other) => expected.about("another-aggregator", part.aggregator.into_iter().chain([other])),
-        None if part.standbys.is_empty() || view.aggregator.is_none() => {}
+        None if part.standbys.is_empty() || view.common().aggregator.is_none() => {}
         None => {
-            let is_away = |it: &PeerId| view.aggregator != Some(*it) && !own.reaches(it);
+            let is_away = |it: &PeerId| view.common().aggregator != Some(*it) && !own.reaches(it);
             expected.about("standby-not-linked", listed().filter(is_away));
         }
     }
@@ -124,19 +125,19 @@ fn of_aggregator(
     expected: &mut Expected<'_>,
 ) {
     expected.undecided.extend(OF_AGGREGATOR_VIEW);
-    expected
-        .note("clients-unlisted", own.has_client_list && view.unlisted_applicants > 0 && is_overdue(view));
+    let has_applicants = view.aggregator().is_some_and(|it| it.unlisted_applicants > 0);
+    expected.note("clients-unlisted", own.has_client_list && has_applicants && is_overdue(view));
     for relay in &part.relays {
         // A linked relay may not be accepted.
-        let is_accepted = view.relays.iter().any(|(peer, clients)| peer == relay && clients.is_some());
+        let is_accepted = view.relays().iter().any(|(peer, clients)| peer == relay && clients.is_some());
         expected
             .about(if own.reaches(relay) && is_accepted { "relay" } else { "relay-not-linked" }, [*relay]);
     }
 }
 
 fn of_client(Reading { view, own, .. }: &Reading<'_>, part: &ClientPart, expected: &mut Expected<'_>) {
-    let in_use =
-        view.relay.filter(|relay| own.reaches(relay) && part.relays.iter().any(|it| it.peer == *relay));
+    let relay = view.client().and_then(|client| client.routing.as_ref()?.in_use);
+    let in_use = relay.filter(|relay| own.reaches(relay) && part.relays.iter().any(|it| it.peer == *relay));
     expected.about("relay", in_use);
     expected.note("no-relay", !part.relays.is_empty() && in_use.is_none());
 }
@@ -167,7 +168,8 @@ fn check_lists(
         if !other.links.contains_key(&own.peer) {
             continue;
         }
-        let is_member = view.voters.contains(&other.peer) || view.roster.contains(&other.peer);
+        let is_member = view.server().is_some_and(|it| it.consensus.voters.contains(&other.peer))
+            || view.roster().contains(&other.peer);
         if is_member || named.contains(&other.peer) {
             let what = format!("whether {} has a list that it lacks", other.name);
             same(&what, &named.contains(&other.peer), &has_more(other))?;

@@ -102,8 +102,11 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
     let has_round =
         is_confirmed && own.progress.last.is_some() && own.progress.is_stalled(now) == Some(false);
     // News that was read just after a freeze may be as old as the freeze.
-    let is_doubtful =
-        view.finalized.is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
+    let is_doubtful = view
+        .common()
+        .progress
+        .finalized
+        .is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
     // So may a reader's first records, and news that a new link or a new leader brings.
     let is_undated = now.since(own.relinked_at.max(own.doubted_at)) < PATIENCE_MIN + DELIVERY_MAX;
     if has_round && !is_doubtful && !is_undated && causes.contains_key("awaiting-round") {
@@ -146,7 +149,7 @@ fn check_client(reading: &Reading<'_>) -> Result<(), String> {
     let Reading { now, node, view, status, own, all, .. } = *reading;
     let is_unconfirmed = |digest| !own.confirmed.contains(digest);
     if let Some(record) =
-        view.records.iter().find(|record| record.confirmed && is_unconfirmed(&record.digest))
+        view.records().iter().find(|record| record.confirmed && is_unconfirmed(&record.digest))
     {
         return Err(format!("shows {} as confirmed, which it has never confirmed", record.round));
     }

@@ -6,11 +6,11 @@ use litemap::LiteMap;
 use zipnet_core::checks::{Mixed, Mixture};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::step::Step;
-use zipnet_core::types::id::{Digest, LogId, PeerId, Role, Round, UniqueId};
+use zipnet_core::types::id::{Digest, LogId, PeerId, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
 use zipnet_link::config::Part;
-use zipnet_link::status::Standing;
+use zipnet_link::status::{Standing, View};
 
 use super::{Reading, matters};
 use crate::cluster::grace;
@@ -94,10 +94,10 @@ impl Truth {
             Seen::Fact(Fact::ClientBarred { .. }) if self.barred.insert(subject.peer) => {
                 self.changed_at = now
             }
-            Seen::Answer(Answer::Status(view)) if subject.role == Role::Server => {
-                let is_working =
-                    view.leader.is_some() && view.aggregator.is_some_and(|it| view.linked.contains(&it));
-                self.floors.insert(subject.node, is_working.then_some(view.own_floor));
+            Seen::Answer(Answer::Status(View::Server(server))) => {
+                let is_working = server.consensus.leader.is_some()
+                    && server.common.aggregator.is_some_and(|it| server.linked.contains(&it));
+                self.floors.insert(subject.node, is_working.then_some(server.own_floor));
             }
             Seen::Internal(Internal::Mixed(Mixed {
                 header, pads, what: Mixture::Partial { .. }, ..

@@ -3,11 +3,12 @@ use zipnet_facts::Stall;
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, RELAY_OF, SECRET};
 use zipnet_link::committee::members::ServerState;
 use zipnet_link::config::{Build, Config};
-use zipnet_link::status::{Attendance, Relaying};
+use zipnet_link::status::Attendance;
 
 use super::*;
 use crate::observation::{Answer, Fault, Request, Setting};
 use crate::sample::{Judge, opened, peer, record, sealed, subject};
+use crate::view_sample::{self as sample, as_relay, edit, parts};
 
 const SECOND: Duration = Duration::from_secs(1);
 const RELAY: &str = "aggregator-relay";
@@ -32,7 +33,7 @@ fn started(name: &str, links: &[&str]) -> (Judge<Statuses>, View) {
         judge.fact(name, Fact::Linked { peer: peer(other), role: subject(other).role }).unwrap();
     }
     judge.pass(2 * SECOND);
-    (judge, View { linked: links.iter().map(|it| peer(it)).collect(), ..View::lonely("acme", me, role) })
+    (judge, edit!(sample::lonely("acme", me, role), linked = links.iter().map(|it| peer(it)).collect()))
 }
 
 fn stalled(cause: &'static str) -> Fact {
@@ -53,7 +54,7 @@ fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
             judge.fact("server-2", Fact::Linked { peer: peer("server-1"), role: Role::Server }).unwrap();
         }
 
-        let view = View { with_server_list: [peer("server-2")].into(), ..view };
+        let view = edit!(view, server.with_server_list = [peer("server-2")].into());
         assert_eq!(judge.see("server-1", Seen::Answer(Answer::Status(&view))).is_ok(), holds);
     }
 }
@@ -61,12 +62,18 @@ fn a_list_is_compared_only_with_the_process_at_the_other_end_of_a_link() {
 #[test]
 fn a_cause_must_apply() {
     let (mut judge, view) = started("server-1", &[]);
-    judge.fact("server-1", Fact::ServerRegistered { server: view.me, epoch: Epoch(1) }).unwrap();
+    judge.fact("server-1", Fact::ServerRegistered { server: view.common().me, epoch: Epoch(1) }).unwrap();
     judge.pass(SECOND);
-    let servers = [(view.me, ServerState::Registered)].into();
-    let view = View { voters: [view.me].into(), uptime: 3 * SECOND, servers, first_voters: 1, ..view };
+    let servers = [(view.common().me, ServerState::Registered)].into();
+    let view = edit!(
+        view,
+        consensus.voters = [peer("server-1")].into(),
+        progress.uptime = 3 * SECOND,
+        server.servers = servers,
+        consensus.first_voters = 1
+    );
     judge.see("server-1", Seen::Answer(Answer::Status(&view))).unwrap();
-    let unlisted = View { unlisted_clients: Some(3), ..view };
+    let unlisted = edit!(view, exclusions.unlisted = Some(3));
     assert_violates(
         judge.see("server-1", Seen::Answer(Answer::Status(&unlisted))),
         "the cause unlisted-clients",
@@ -93,10 +100,10 @@ fn a_logged_stall_has_the_cause_that_the_links_show() {
 #[test]
 fn a_note_follows_the_settings() {
     let (mut judge, view) = started("client-1", &["aggregator"]);
-    let view = View { aggregator: Some(peer("aggregator")), ..view };
+    let view = edit!(view, common.aggregator = Some(peer("aggregator")));
     judge.see("client-1", Seen::Answer(Answer::Status(&view))).unwrap();
     assert_violates(
-        judge.see("client-1", Seen::Answer(Answer::Status(&View { is_test: true, ..view }))),
+        judge.see("client-1", Seen::Answer(Answer::Status(&edit!(view, common.is_test = true)))),
         "test-mode",
     );
 }
@@ -110,7 +117,12 @@ fn a_member_takes_part_only_if_the_servers_have_removed_its_pads() {
         judge.fact("client-1", record(1, Digest::default()).seen()).unwrap();
         let attendance =
             Attendance { was_included: true, is_recently_included: true, ..Attendance::default() };
-        let view = View { aggregator: Some(peer("aggregator")), enrolled: true, attendance, ..view };
+        let view = edit!(
+            view,
+            common.aggregator = Some(peer("aggregator")),
+            client.is_registered = true,
+            client.attendance = attendance
+        );
         let (all, now) = (&judge.property, Time::default());
         let (node, status) = (subject("client-1").node, &Status::of(&view));
         let result = standing::check_claim(&Reading {
@@ -190,7 +202,7 @@ fn no_fault_excuses_readiness_without_a_recent_round() {
 #[test]
 fn a_note_is_not_judged_while_disturbances_overlap() {
     let (mut judge, view) = started("client-1", &["aggregator"]);
-    let view = View { aggregator: Some(peer("aggregator")), is_test: true, ..view };
+    let view = edit!(view, common.aggregator = Some(peer("aggregator")), common.is_test = true);
     judge.see("server-1", Seen::Killed).unwrap();
     assert_violates(judge.see("client-1", Seen::Answer(Answer::Status(&view))), "test-mode");
 
@@ -254,8 +266,12 @@ fn a_stalled_relay_reports_the_cause_that_the_newest_round_shows() {
         let (mut judge, view) = started(RELAY, &[accepting, refusing]);
         start(&mut judge, refusing);
         open_round(&mut judge);
-        let relaying = Some(Relaying { clients: 0, unaccepted_by: vec![peer(refusing)] });
-        let view = View { aggregator: Some(peer(accepting)), relaying, uptime: 60 * SECOND, ..view };
+        let unaccepted_by = vec![peer(refusing)];
+        let view = edit!(
+            as_relay(view, unaccepted_by),
+            common.aggregator = Some(peer(accepting)),
+            progress.uptime = 60 * SECOND
+        );
         let mut status = Status::of(&view);
         status.causes.truncate(1);
         status.causes[0].name = cause.into();

@@ -1,7 +1,7 @@
 //! Checks a server's plans against its table of servers, which the `status` property compares with what has happened.
 
 use zipnet_core::types::id::PeerId;
-use zipnet_link::status::{ServerStatus, View};
+use zipnet_link::status::{ServerStatus, ServerView, View};
 use zipnet_node::server::plan::{Plan, Rounds, Step};
 
 /// The votes that exist, and how many of them can be cast.
@@ -28,18 +28,19 @@ struct Promise {
 }
 
 /// Describes the first wrong plan for any step, with any server, the aggregator or a stranger.
-pub(super) fn flaw_in_plans(view: &View) -> Option<&'static str> {
-    let servers = ServerStatus::table(view);
-    let known = view.voters.iter().chain(&view.learners).chain(view.servers.keys());
-    let mut peers =
-        Vec::from_iter(known.chain(&view.aggregator).chain([&view.me, &PeerId::default()]).copied());
+pub(super) fn flaw_in_plans(node: &View) -> Option<&'static str> {
+    let (view, servers) = (node.server()?, ServerStatus::table(node));
+    let known = view.consensus.voters.iter().chain(&view.consensus.learners).chain(view.servers.keys());
+    let mut peers = Vec::from_iter(
+        known.chain(&view.common.aggregator).chain([&view.common.me, &PeerId::default()]).copied(),
+    );
     peers.sort_unstable();
     peers.dedup();
     let steps =
         peers.into_iter().flat_map(|peer| [Step::Stop(peer), Step::ReplaceDisk(peer), Step::Remove(peer)]);
     steps.chain([Step::Add]).find_map(|step| {
         let (plan, Promise { rounds, votes, mut warnings }) =
-            (Plan::of(view, step), promise(view, &servers, step));
+            (Plan::of(node, step), promise(view, &servers, step));
         let says = |words: &str| plan.consequences.iter().any(|sentence| sentence.contains(words));
         warnings.push(("refused: ", rounds == Rounds::Refused));
         warnings.push(("rounds are still opened", rounds == Rounds::ClientsDecide));
@@ -58,7 +59,7 @@ pub(super) fn flaw_in_plans(view: &View) -> Option<&'static str> {
     })
 }
 
-fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
+fn promise(view: &ServerView, servers: &[ServerStatus], step: Step) -> Promise {
     let target = match step {
         Step::Stop(peer) | Step::ReplaceDisk(peer) | Step::Remove(peer) => Some(peer),
         Step::Add => None,
@@ -81,15 +82,15 @@ fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
     let promise = |rounds, warnings| Promise { rounds, votes: without, warnings };
     match step {
         _ if all == 0 => promise(Rounds::Stop, vec![("not in a committee", true)]),
-        Step::Stop(peer) if view.aggregator == Some(peer) => {
-            let has_standby = view.standbys.iter().any(|standby| view.linked.contains(standby));
+        Step::Stop(peer) if view.common.aggregator == Some(peer) => {
+            let has_standby = view.aggregators.standbys.iter().any(|standby| view.linked.contains(standby));
             let rounds = if has_majority { Rounds::Pause } else { Rounds::Stop };
             promise(
                 rounds,
                 vec![("standby", has_majority && has_standby), ("already stopped", !has_majority)],
             )
         }
-        Step::Stop(peer) | Step::ReplaceDisk(peer) if row.is_none() && peer != view.me => {
+        Step::Stop(peer) | Step::ReplaceDisk(peer) if row.is_none() && peer != view.common.me => {
             promise(Rounds::Refused, vec![("not a server", true)])
         }
         Step::Stop(_) => promise(
@@ -106,10 +107,10 @@ fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
         Step::ReplaceDisk(_) => {
             let (is_second, loses_log) =
                 (others().any(|row| row.vote == "old-disk"), is_voter && !has_majority);
-            let is_allowed = view.members_settled && !is_second && !loses_log;
+            let is_allowed = view.consensus.is_settled && !is_second && !loses_log;
             let warnings = vec![
                 ("wait vote there first", is_second),
-                ("change is in progress", !is_second && !view.members_settled),
+                ("change is in progress", !is_second && !view.consensus.is_settled),
                 ("would lose the log", loses_log),
                 ("keeps its majority", is_allowed && is_voter),
                 ("rejoins as a new member", is_allowed),
@@ -121,8 +122,11 @@ fn promise(view: &View, servers: &[ServerStatus], step: Step) -> Promise {
             // Only a voter's word counts against an unreachable server, which rounds may await even without a vote.
             let is_dead = row.is_some_and(|row| !row.linked);
             let is_listed = row.is_some_and(|row| row.standing != "unknown" && row.standing != "retired");
-            let is_removable =
-                if is_dead { view.voters.contains(&view.me) && (is_voter || is_listed) } else { is_voter };
+            let is_removable = if is_dead {
+                view.consensus.voters.contains(&view.common.me) && (is_voter || is_listed)
+            } else {
+                is_voter
+            };
             if !is_removable || !has_majority {
                 return promise(Rounds::Refused, Vec::new());
             }

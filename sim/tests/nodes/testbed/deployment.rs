@@ -47,7 +47,7 @@ impl Deployment {
 
     /// Removes the leader from [`Self::servers`].
     pub(crate) async fn take_leader(&mut self) -> Node {
-        let leader = self.servers[0].view().await.leader;
+        let leader = self.servers[0].view().await.leader();
         let place = self.servers.iter().position(|server| Some(server.id()) == leader);
         self.servers.remove(place.unwrap())
     }
@@ -56,10 +56,10 @@ impl Deployment {
 impl Node {
     /// Waits until it has seen one more round finish.
     pub(crate) async fn await_round(&self) {
-        let before = self.view().await.finalized_count;
+        let before = self.view().await.common().progress.finalized_count;
         for _ in 0..600 {
             sleep_ms(100).await;
-            if self.view().await.finalized_count > before {
+            if self.view().await.common().progress.finalized_count > before {
                 return;
             }
         }

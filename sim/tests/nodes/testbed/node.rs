@@ -169,13 +169,17 @@ impl Node {
         self.running.as_ref().unwrap()
     }
 
+    pub(crate) async fn relay_in_use(&self) -> Option<PeerId> {
+        self.view().await.client()?.routing.as_ref()?.in_use
+    }
+
     pub(crate) async fn view(&self) -> View {
         self.handle().view().await.unwrap()
     }
 
     /// Whether a warning in its status contains this text.
     pub(crate) async fn shows_warning(&self, text: &str) -> bool {
-        self.view().await.warnings.iter().any(|warning| warning.contains(text))
+        self.view().await.common().warnings.iter().any(|warning| warning.contains(text))
     }
 
     /// A file of its state folder.

@@ -2,7 +2,6 @@
 //! a proxy.
 
 use core::time::Duration;
-use std::collections::BTreeSet;
 
 use zipnet_core::server::LATE;
 use zipnet_core::types::id::PeerId;
@@ -10,8 +9,8 @@ use zipnet_core::wire::message::Turnout;
 
 use super::Cause;
 use crate::status::common::CommonView;
-use crate::status::node_view::NodeView;
 use crate::status::round::{OpenRound, RoundView};
+use crate::status::view::View;
 use crate::status::{CONNECT_TIMEOUT, PROXY_FAILED};
 
 const _: () = assert!(LATE.as_secs() < CONNECT_TIMEOUT.as_secs(), "LATE is not shorter than CONNECT_TIMEOUT");
@@ -64,23 +63,23 @@ fn follows_from_silence(cause: &Cause) -> bool {
 }
 
 /// Adds `evidence-refused` where it applies, and removes its peers from the causes that would report them as down.
-pub(super) fn attribute_to_evidence(view: &NodeView, causes: &mut Vec<Cause>) {
+pub(super) fn attribute_to_evidence(view: &View, causes: &mut Vec<Cause>) {
     let Some(refusal) = evidence_refused(view).filter(|_| !causes.is_empty()) else { return };
     let (common, linked) = (view.common(), view.linked());
     let mut unlinked = refusal.peers();
-    unlinked.retain(|peer| linked.is_none_or(|linked| !linked.contains(peer)));
+    unlinked.retain(|peer| !linked.contains(peer));
     let explains = causes.iter().flat_map(Cause::peers).any(|peer| unlinked.contains(&peer));
-    if explains || common.progress.is_stalled() || linked.is_none_or(BTreeSet::is_empty) {
+    if explains || common.progress.is_stalled() || linked.is_empty() {
         causes.retain_mut(|cause| remains_without(cause, common.me, &unlinked));
         causes.push(refusal);
     }
 }
 
 /// Names the peers that would be linked with this node if each accepted the other's evidence.
-fn evidence_refused(view: &NodeView) -> Option<Cause> {
+fn evidence_refused(view: &View) -> Option<Cause> {
     let common = view.common();
     let matters = |peer: &PeerId| match view {
-        NodeView::Server(server) => server.consensus.voters.contains(peer),
+        View::Server(server) => server.consensus.voters.contains(peer),
         _ => true,
     };
     let refused = common.evidence.iter().filter(|(peer, result)| result.is_err() && matters(peer));
@@ -91,16 +90,16 @@ fn evidence_refused(view: &NodeView) -> Option<Cause> {
 }
 
 /// The role of a peer that is known not to be a server.
-fn role(view: &NodeView, peer: &PeerId) -> Option<&'static str> {
+fn role(view: &View, peer: &PeerId) -> Option<&'static str> {
     let common = view.common();
     match view {
-        NodeView::Client(client) if client.routing.as_ref().is_some_and(|it| it.relays.contains(peer)) => {
+        View::Client(client) if client.routing.as_ref().is_some_and(|it| it.relays.contains(peer)) => {
             Some("relay")
         }
-        NodeView::Aggregator(aggregator) if aggregator.relays.iter().any(|(relay, _)| relay == peer) => {
+        View::Aggregator(aggregator) if aggregator.relays.iter().any(|(relay, _)| relay == peer) => {
             Some("relay")
         }
-        NodeView::Relay(relay) if relay.aggregators.contains(peer) => Some("aggregator"),
+        View::Relay(relay) if relay.aggregators.contains(peer) => Some("aggregator"),
         _ => (common.aggregator == Some(*peer) || common.refusing_aggregators.contains(peer))
             .then_some("aggregator"),
     }
@@ -129,7 +128,7 @@ fn remains_without(cause: &mut Cause, me: PeerId, peers: &[PeerId]) -> bool {
 }
 
 /// Replaces the causes that only say that nobody was reached with the proxy's answer, if it has given one.
-pub(super) fn attribute_to_proxy(view: &NodeView, causes: &mut Vec<Cause>) {
+pub(super) fn attribute_to_proxy(view: &View, causes: &mut Vec<Cause>) {
     let Some(note) = view.common().link_notes.iter().find(|note| note.name == PROXY_FAILED) else { return };
     if causes.iter().any(Cause::lacks_any_link) {
         causes.retain(|cause| !cause.lacks_any_link());

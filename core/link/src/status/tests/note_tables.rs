@@ -9,7 +9,7 @@ use crate::connection::route::{Path, Route};
 fn a_server_notes_too_few_voters_or_an_even_number() {
     let with = |count: u8| {
         let voters: BTreeSet<_> = (1..=count).map(peer).collect();
-        View { linked: voters.clone(), voters, ..healthy() }
+        edit!(healthy(), linked = voters.clone(), consensus.voters = voters)
     };
     assert_notes([
         (with(0), ""),
@@ -25,77 +25,84 @@ fn a_server_notes_too_few_voters_or_an_even_number() {
 #[test]
 fn a_server_notes_the_old_and_restored_disks_of_others() {
     assert_notes([
-        (View { old_disks: [peer(1)].into(), ..healthy() }, ""),
-        (View { old_disks: [peer(3)].into(), ..healthy() }, "vote-of-old-disk 3"),
-        (View { restored: [peer(3)].into(), ..healthy() }, "restored-server 3"),
-        (View { restored: [peer(3)].into(), finalized: STALLED, ..healthy() }, ""),
+        (edit!(healthy(), consensus.old_disks = [peer(1)].into()), ""),
+        (edit!(healthy(), consensus.old_disks = [peer(3)].into()), "vote-of-old-disk 3"),
+        (edit!(healthy(), consensus.restored = [peer(3)].into()), "restored-server 3"),
+        (edit!(healthy(), consensus.restored = [peer(3)].into(), progress.finalized = STALLED), ""),
     ]);
 }
 
 #[test]
 fn a_roster_is_incomplete_only_under_a_floor() {
     let with_fourth = |state| {
-        let mut view = View { min_servers: Some(2), ..healthy() };
-        view.servers.insert(peer(4), state);
+        let mut view = edit!(healthy(), server.min_servers = Some(2));
+        parts(&mut view).server().servers.insert(peer(4), state);
         view
     };
     assert_notes([
         (with_fourth(ServerState::Registered), "roster-incomplete"),
         (with_fourth(ServerState::Leaving), "roster-incomplete"),
-        (View { min_servers: None, ..with_fourth(ServerState::Registered) }, ""),
-        (View { roster: Vec::new(), ..with_fourth(ServerState::Registered) }, ""),
+        (edit!(with_fourth(ServerState::Registered), server.min_servers = None), ""),
+        (edit!(with_fourth(ServerState::Registered), roster = Vec::new()), ""),
     ]);
 }
 
 #[test]
 fn a_server_notes_a_full_quota_only_if_a_refusal_waits() {
-    let full = || View { unrefused: [peer(120)].into(), refused_max: 16, quota_used: 16, ..healthy() };
+    let full = || {
+        edit!(
+            healthy(),
+            exclusions.pending = [peer(120)].into(),
+            exclusions.quota = 16,
+            exclusions.quota_used = 16
+        )
+    };
     assert_notes([
         (full(), "refuses-too-many"),
-        (View { quota_used: 15, ..full() }, ""),
-        (View { unrefused: BTreeSet::new(), ..full() }, ""),
+        (edit!(full(), exclusions.quota_used = 15), ""),
+        (edit!(full(), exclusions.pending = BTreeSet::new()), ""),
     ]);
 }
 
 #[test]
 fn an_aggregator_notes_its_standby_role_and_missing_clients() {
-    let in_use = || View { me: peer(9), role: Role::Aggregator, ..healthy() };
-    let declined = |reason| View { declines: vec![(reason, 2)], ..in_use() };
+    let in_use = || edit!(as_aggregator(healthy()), common.me = peer(9));
+    let declined = |reason| edit!(in_use(), aggregator.declines = vec![(reason, 2)]);
     assert_notes([
         (in_use(), ""),
-        (View { me: peer(8), ..in_use() }, "standby 9"),
-        (View { absent: vec![peer(100), peer(101)], ..in_use() }, "clients-absent 100 101"),
+        (edit!(in_use(), common.me = peer(8)), "standby 9"),
+        (edit!(in_use(), aggregator.absent = vec![peer(100), peer(101)]), "clients-absent 100 101"),
         (declined(Refused::TooMany), "clients-decline"),
         (declined(Refused::NotInRegistry), ""),
-        (View { finalized: STALLED, ..declined(Refused::TooMany) }, ""),
+        (edit!(declined(Refused::TooMany), progress.finalized = STALLED), ""),
     ]);
 }
 
 #[test]
 fn a_server_notes_a_list_that_cannot_meet_the_floor() {
-    let listing = |listed| View { listed_clients: Some(listed), ..healthy() };
+    let listing = |listed| edit!(healthy(), server.listed_clients = Some(listed));
     let with_pending = |view| {
         let pending = [(peer(100), true)].into();
-        View { admission: Admission { pending, ..Admission::default() }, ..view }
+        edit!(view, server.admission = Admission { pending, ..Admission::default() })
     };
     assert_notes([
         (listing(2), ""),
         (listing(1), "floor-exceeds-list"),
         (with_pending(listing(1)), "clients-pending, floor-exceeds-list"),
-        (View { min_participants: 3, ..listing(2) }, "floor-exceeds-list"),
-        (with_pending(View { min_participants: 3, ..listing(2) }), "clients-pending"),
+        (edit!(listing(2), round.min_participants = 3), "floor-exceeds-list"),
+        (with_pending(edit!(listing(2), round.min_participants = 3)), "clients-pending"),
     ]);
 }
 
 #[test]
 fn a_server_notes_its_risky_settings_and_missing_clients() {
     assert_notes([
-        (View { new_log: true, ..healthy() }, "new-log-set"),
-        (View { with_server_list: [peer(2)].into(), ..healthy() }, "list-missing 2"),
-        (View { missed_clients: 1, ..healthy() }, "clients-missing"),
-        (View { missed_clients: 1, finalized: STALLED, ..healthy() }, ""),
-        (View { standbys: vec![peer(8)], ..healthy() }, "standby-not-linked 8"),
-        (View { standbys: vec![peer(8)], aggregator: None, ..healthy() }, ""),
+        (edit!(healthy(), server.new_log = true), "new-log-set"),
+        (edit!(healthy(), server.with_server_list = [peer(2)].into()), "list-missing 2"),
+        (edit!(healthy(), server.missed_clients = 1), "clients-missing"),
+        (edit!(healthy(), server.missed_clients = 1, progress.finalized = STALLED), ""),
+        (edit!(healthy(), standbys = vec![peer(8)]), "standby-not-linked 8"),
+        (edit!(healthy(), standbys = vec![peer(8)], common.aggregator = None), ""),
     ]);
 }
 
@@ -103,21 +110,28 @@ fn a_server_notes_its_risky_settings_and_missing_clients() {
 fn a_node_notes_the_peers_with_another_description() {
     let offers = OfferView { ahead: [peer(2)].into(), behind: [peer(3)].into(), unknown: [peer(9)].into() };
     assert_notes([(
-        View { offers, ..healthy() },
+        edit!(healthy(), common.offers = offers),
         "change-offered 2, change-awaited 3, description-unknown 9",
     )]);
 }
 
 #[test]
 fn aggregators_and_relays_note_their_client_lists() {
-    let aggregator = || View { me: peer(9), role: Role::Aggregator, ..healthy() };
-    let relaying = Some(Relaying { clients: 0, unaccepted_by: Vec::new() });
+    let aggregator = || edit!(as_aggregator(healthy()), common.me = peer(9));
+    let unaccepted_by = Vec::new();
     assert_notes([
-        (View { with_client_list: [peer(2)].into(), ..aggregator() }, "list-missing 2"),
-        (View { unlisted_applicants: 1, ..aggregator() }, ""),
-        (View { unlisted_applicants: 1, finalized: STALLED, ..aggregator() }, "clients-unlisted"),
+        (edit!(aggregator(), with_client_list = [peer(2)].into()), "list-missing 2"),
+        (edit!(aggregator(), aggregator.unlisted_applicants = 1), ""),
         (
-            View { me: peer(7), relaying, with_client_list: [peer(9)].into(), ..aggregator() },
+            edit!(aggregator(), aggregator.unlisted_applicants = 1, progress.finalized = STALLED),
+            "clients-unlisted",
+        ),
+        (
+            edit!(
+                as_relay(aggregator(), unaccepted_by),
+                common.me = peer(7),
+                with_client_list = [peer(9)].into()
+            ),
             "relay 7, list-missing 9",
         ),
     ]);
@@ -125,19 +139,19 @@ fn aggregators_and_relays_note_their_client_lists() {
 
 #[test]
 fn a_client_notes_its_path_and_its_risky_settings() {
-    let with_relays = |relay| View { has_relays: true, relay, ..linked_client() };
-    let with_floors = |own, round| View { client_floors: Some((own, round)), ..linked_client() };
+    let with_relays = |relay| edit!(linked_client(), routing.in_use = relay);
+    let with_floors = |own, round| edit!(linked_client(), client.floors = Some(Floors { own, round }));
     let shortage = Some(Shortage { online: 1, needed: 2 });
     assert_notes([
         (linked_client(), ""),
         (with_relays(Some(peer(8))), "relay 8"),
         (with_relays(None), "no-relay"),
-        (View { is_test: true, ..linked_client() }, "test-mode"),
+        (edit!(linked_client(), common.is_test = true), "test-mode"),
         (with_floors(1, 1), ""),
         (with_floors(2, 1), ""),
         (with_floors(1, 2), ""),
         (
-            View { attendance: Attendance { shortage, ..Attendance::default() }, ..linked_client() },
+            edit!(linked_client(), client.attendance = Attendance { shortage, ..Attendance::default() }),
             "members-missing",
         ),
     ]);
@@ -146,32 +160,36 @@ fn a_client_notes_its_path_and_its_risky_settings() {
 #[test]
 fn a_client_notes_a_slow_link_only_while_it_misses_rounds() {
     let path = Some(Path { route: Route::Proxy, round_trip: Duration::from_secs(1) });
-    let slow = || View { path, ..linked_client() };
+    let slow = || edit!(linked_client(), common.path = path);
     let left_out = Attendance { left_out: 1, ..Attendance::default() };
     assert_notes([
         (slow(), "slow-link"),
         (included(slow()), ""),
-        (included(View { attendance: left_out, ..slow() }), "slow-link"),
+        (included(edit!(slow(), client.attendance = left_out)), "slow-link"),
     ]);
 }
 
 #[test]
 fn a_client_notes_a_period_that_its_descriptor_lacks() {
-    assert_notes([(View { other_period: Some(Duration::from_secs(30)), ..linked_client() }, "other-period")]);
+    assert_notes([(
+        edit!(linked_client(), client.other_period = Some(Duration::from_secs(30))),
+        "other-period",
+    )]);
 }
 
 #[test]
 fn a_reader_notes_which_source_it_lacks() {
-    let reader = || View { reads: true, ..lonely(Role::Client) };
-    let linked =
-        |numbers: [u8; 2]| View { aggregator: Some(peer(9)), linked: numbers.map(peer).into(), ..reader() };
+    let reader = || as_reader(lonely(Role::Client));
+    let linked = |numbers: [u8; 2]| {
+        edit!(reader(), common.aggregator = Some(peer(9)), linked = numbers.map(peer).into())
+    };
     assert_notes([
         (reader(), ""),
-        (View { aggregator: None, ..linked([2, 3]) }, "no-aggregator-linked"),
+        (edit!(linked([2, 3]), common.aggregator = None), "no-aggregator-linked"),
         (linked([2, 9]), ""),
-        (View { standbys: vec![peer(8)], ..linked([8, 9]) }, "no-server-linked 8 9"),
+        (edit!(linked([8, 9]), standbys = vec![peer(8)]), "no-server-linked 8 9"),
         (
-            View { behind_start: Some((Round(9), LogId::default(), Round(1))), ..reader() },
+            edit!(reader(), reader.behind_start = Some((Round(9), LogId::default(), Round(1)))),
             "start-ahead-of-log",
         ),
     ]);

@@ -17,6 +17,7 @@ use zipnet_link::control::Controls;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
 use zipnet_link::endpoint::{Endpoint, Startup};
 use zipnet_link::host::{Host as _, lock};
+use zipnet_link::status::{RelayView, View};
 
 use super::Seen;
 use super::clients::Clients;
@@ -158,4 +159,13 @@ impl Handshake<BenchHost> for Relay {}
 
 impl Counterparts<BenchHost> for Relay {}
 
-impl Status<BenchHost> for Relay {}
+/// It has no operator who would read a status.
+impl Status<BenchHost> for Relay {
+    fn is_stalled(&self, _: &Endpoint<BenchHost>, _: Time) -> bool {
+        false
+    }
+
+    fn view(&self, _: &Endpoint<BenchHost>, _: Time) -> View {
+        View::Relay(RelayView::default())
+    }
+}
