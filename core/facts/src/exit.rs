@@ -53,20 +53,6 @@ impl From<ExitCode> for u8 {
     }
 }
 
-// `Ended::code` of the library was a `u8` in release d345382. These keep `code == 77` and `exit(code.into())`
-// compiling.
-impl PartialEq<u8> for ExitCode {
-    fn eq(&self, number: &u8) -> bool {
-        self.number() == *number
-    }
-}
-
-impl From<ExitCode> for i32 {
-    fn from(code: ExitCode) -> Self {
-        code.number().into()
-    }
-}
-
 impl TryFrom<u8> for ExitCode {
     type Error = NoExitCode;
 
@@ -105,13 +91,6 @@ mod tests {
     use std::format;
 
     use super::*;
-
-    #[test]
-    fn a_code_compares_and_converts_like_its_number() {
-        assert_eq!(ExitCode::Refused, 77);
-        assert_ne!(ExitCode::Refused, 0);
-        assert_eq!(i32::from(ExitCode::Data), 65);
-    }
 
     #[test]
     fn exit_codes_are_those_of_the_documents() {

@@ -41,10 +41,10 @@ pub(super) fn command() -> Command {
 /// If the build-info of one of them cannot be read.
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
-    let (old, new) = (source::candidates(path("old")).await?, source::candidates(path("new")).await?);
-    let (lines, procedure) = report(&old, &new);
-    terminal::to_stdout(&(lines.join("\n") + "\n"));
-    Ok(u8::from(procedure != Some(Procedure::Roll)))
+    let (old, new) = (source::read(path("old")).await?, source::read(path("new")).await?);
+    let comparison = Comparison::of(&old, &new);
+    terminal::to_stdout(&(comparison.lines().join("\n") + "\n"));
+    Ok(u8::from(comparison.procedure != Procedure::Roll))
 }
 
 /// How to get from the old build to the new one, from the least disruptive way to the most.
@@ -57,34 +57,6 @@ enum Procedure {
     /// The new build cannot open the state folders.
     Unsupported,
     ReplaceInstance,
-}
-
-/// The lines to print, and the procedure if it is the same for all builds that the arguments may stand for.
-fn report(old: &[About], new: &[About]) -> (Vec<String>, Option<Procedure>) {
-    let pairs = old.iter().flat_map(|old| new.iter().map(move |new| (old, new)));
-    let comparisons: Vec<_> = pairs.map(|(old, new)| Comparison::of(old, new)).collect();
-    if let [only] = comparisons.as_slice() {
-        return (only.lines(), Some(only.procedure));
-    }
-    let mut lines = Vec::new();
-    let releases = source::RELEASES.map(|release| release.commit).join(" and ");
-    for (name, _) in [("OLD", old), ("NEW", new)].into_iter().filter(|(_, builds)| builds.len() > 1) {
-        lines.push(format!("{name} has no commit: releases {releases} print the same build-info"));
-    }
-    for comparison in &comparisons {
-        let (old, new) = (name(comparison.old), name(comparison.new));
-        lines.push(format!("\nif OLD is {old} and NEW is {new}:"));
-        match comparison.procedure {
-            Procedure::Roll => lines.push("  no boundary".to_owned()),
-            _ => lines.extend(comparison.lines().iter().map(|line| format!("  {line}"))),
-        }
-    }
-    let first = comparisons.first().map(|comparison| comparison.procedure);
-    let procedure = first.filter(|first| comparisons.iter().all(|other| other.procedure == *first));
-    if procedure.is_none() {
-        lines.push("\ncannot tell which applies: pass the binary instead of its saved build-info".into());
-    }
-    (lines, procedure)
 }
 
 /// What differs between two builds.

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::support::{binary, run};
 
@@ -19,21 +18,6 @@ fn build_info(name: &str) -> Value {
 
 fn fixture(release: &str, file: &str) -> String {
     format!("{}/tests/fixtures/{release}/{file}", env!("CARGO_MANIFEST_DIR"))
-}
-
-/// A folder with a script for each release, named after it, that prints what its server printed.
-fn releases() -> TempDir {
-    let folder = tempfile::tempdir().unwrap();
-    // A child process writes them: a file that this process had open while another test forked could not be executed.
-    let write = r#"printf '#!/bin/sh\nif [ "$1" = --help ]; then cat "%s"; else cat "%s"; fi\n' "$2" "$3" >"$1"
-                   chmod +x "$1""#;
-    for release in ["d345382", "8f9bb1c"] {
-        let arguments = [release, &fixture(release, "help.txt"), &fixture(release, "build-info.json")];
-        let status =
-            Command::new("sh").args(["-ec", write, "sh"]).args(arguments).current_dir(&folder).status();
-        assert!(status.unwrap().success());
-    }
-    folder
 }
 
 /// The exit code, and standard output followed by standard error.
@@ -74,49 +58,12 @@ fn build_info_names_the_commit() {
 }
 
 #[test]
-fn the_second_release_needs_a_full_restart_in_both_directions() {
-    let folder = releases();
-    for (old, new) in [("8f9bb1c", binary("server")), (binary("server"), "8f9bb1c")] {
-        let (code, text) = compat(folder.path(), old, new);
-        assert!(code == 1 && text.contains("stop all nodes") && !text.contains(ROLL), "{text}");
-    }
-}
-
-#[test]
-fn the_first_release_needs_a_full_restart_and_a_build_that_migrates() {
-    let folder = releases();
-    let expected = "\
-boundary crossed: link format: 1 and 3
-nodes of the two builds refuse each other: stop all nodes, upgrade, start
-NEW still supports how OLD derives keys from text secrets (format 1)
-state folders are migrated from format 1 to 2 on first start
-see docs/operating/upgrading.md
-";
-    assert_eq!(compat(folder.path(), "d345382", binary("server")), (1, expected.to_owned()));
-
-    let (code, text) = compat(folder.path(), "d345382", "8f9bb1c");
-    assert!(code == 1 && text.contains("state format: 1 and 2; NEW cannot open format 1\n"), "{text}");
-    assert!(text.contains("use a build that migrates them"), "{text}");
-
-    let (code, text) = compat(folder.path(), binary("server"), "d345382");
-    assert!(code == 1 && text.contains("state format: 2 and 1; NEW cannot open format 2\n"), "{text}");
-    assert!(text.contains("NEW is the older build"), "{text}");
-}
-
-#[test]
-fn saved_build_info_of_those_releases_promises_no_rolling_upgrade() {
+fn the_build_info_of_releases_that_name_no_formats_promises_no_rolling_upgrade() {
     let saved = ["d345382", "8f9bb1c"].map(|release| fixture(release, "build-info.json"));
     for (old, new) in [(&*saved[0], binary("server")), (binary("server"), &saved[1]), (&saved[0], &saved[1])]
     {
         let (code, text) = compat(Path::new("."), old, new);
-        assert!(code == 1 && text.contains("  boundary crossed: link format: "), "{text}");
-        assert!(!text.contains("roll"), "{text}");
-        let is_undecided = new != binary("server");
-        assert_eq!(
-            text.ends_with("pass the binary instead of its saved build-info\n"),
-            is_undecided,
-            "{text}"
-        );
+        assert!(code == 1 && text.contains("link format: not reported") && !text.contains("roll"), "{text}");
         assert!(text.lines().all(|line| line.len() <= 80), "{text}");
     }
 }

@@ -9,7 +9,7 @@ use zipnet_process::{flags, terminal};
 
 use crate::error::Outcome;
 use crate::tool::node::arguments::{endpoint_argument, with_format};
-use crate::tool::node::status::{causes, is_ready};
+use crate::tool::node::status::causes;
 use crate::tool::node::{self, Target};
 
 pub(crate) fn command() -> Command {
@@ -37,7 +37,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let answers = join_all(targets.iter().map(|target| target.page::<Value>("/status"))).await;
     let mut all_healthy = true;
     for (target, answer) in targets.iter().zip(answers) {
-        let healthy = answer.as_ref().is_ok_and(is_ready);
+        let healthy = answer.as_ref().is_ok_and(|page| page["ready"] == true);
         all_healthy &= healthy;
         let detail = match &answer {
             Ok(status) if healthy => match status["finalized_round"].as_u64() {

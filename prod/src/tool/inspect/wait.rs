@@ -10,7 +10,7 @@ use zipnet_process::flags;
 
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::arguments::with_endpoint;
-use crate::tool::node::status::{POLL, causes, has_active_leader, is_ready, seconds};
+use crate::tool::node::status::{POLL, causes, seconds};
 use crate::tool::node::{self, NotFound};
 
 pub(crate) fn command() -> Command {
@@ -56,14 +56,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         let missing = match &answer {
             Err(error) => error.to_string(),
             Ok(page) => {
-                // Nodes of release d345382 report only the number of their newest round.
-                let finalized = page.get("finalized_count").unwrap_or(&page["finalized_round"]);
-                if let Some(finalized) = finalized.as_u64() {
+                if let Some(finalized) = page["finalized_count"].as_u64() {
                     rounds.look(finalized);
                 }
                 let met = match what {
-                    "ready" => is_ready(page),
-                    "leader" => has_active_leader(page),
+                    "ready" => page["ready"] == true,
+                    "leader" => page["leader_active"] == true,
                     "vote" => page["votes"] == true,
                     _ => rounds.more >= count,
                 };

@@ -40,27 +40,10 @@ pub(crate) fn seconds(duration: Duration) -> String {
     }
 }
 
-/// Whether a node is ready. Releases up to 0.1.3 say so even before their first round.
-pub(crate) fn is_ready(page: &Value) -> bool {
-    page["ready"] == true && page["finalized_round"].is_u64()
-}
-
-/// Releases up to 0.1.3 report only the leader that they last knew.
-pub(crate) fn has_active_leader(page: &Value) -> bool {
-    page["leader"].is_string() && page["leader_active"] != false
-}
-
 pub(crate) fn causes(page: &Value) -> String {
     let causes = page["causes"].as_array().into_iter().flatten();
-    // Nodes of release d345382 report strings.
-    let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str().or(cause.as_str())).collect();
-    if !causes.is_empty() {
-        causes.join("; ")
-    } else if page["ready"] == true && !is_ready(page) {
-        "the node has seen no round yet".to_owned()
-    } else {
-        "the node reports no cause".to_owned()
-    }
+    let causes: Vec<_> = causes.filter_map(|cause| cause["text"].as_str()).collect();
+    if causes.is_empty() { "the node reports no cause".to_owned() } else { causes.join("; ") }
 }
 
 /// The full peer id of a server, given that id or a prefix of one that the status lists.

@@ -43,7 +43,6 @@ pub(crate) struct Binaries {
     upgrade: Option<(Build, PathBuf, Upgraded)>,
     /// Whether `--upgrade-from` was given, so that the run exists to test the binaries of `upgrade`.
     rehearses_release: bool,
-    reads_client_settings: bool,
 }
 
 /// The versions that binaries report.
@@ -120,17 +119,15 @@ impl Binaries {
             Some(_) => Some(folders.bin.clone()),
             None => Some(folder.join(UPGRADE)).filter(|next| next.is_dir()),
         };
-        let mut reads_client_settings = !predates_client_settings(&from);
         let upgrade = match next {
             Some(next) => {
                 let (build, to) = build_in(&next, advice)?;
-                reads_client_settings &= !predates_client_settings(&to);
                 Some((build, next, Upgraded { from, to }))
             }
             None => None,
         };
         let rehearses_release = folders.upgrade_from.is_some();
-        Ok(Self { folder: folder.to_owned(), own, others, upgrade, rehearses_release, reads_client_settings })
+        Ok(Self { folder: folder.to_owned(), own, others, upgrade, rehearses_release })
     }
 
     /// Where the first build is.
@@ -146,11 +143,6 @@ impl Binaries {
     /// Whether the run exists to test the new binaries.
     pub(super) const fn rehearses_release(&self) -> bool {
         self.rehearses_release
-    }
-
-    /// Whether both releases can read a descriptor that carries the client settings.
-    pub(super) const fn reads_client_settings(&self) -> bool {
-        self.reads_client_settings
     }
 
     /// The new binaries that an `upgrade` installs, if there are any.
@@ -198,11 +190,6 @@ fn build_in(folder: &Path, advice: &str) -> Result<(Build, String), String> {
             build_command()
         )),
     }
-}
-
-/// Whether any of the releases that [`build_in`] names is older than 0.1.3.
-fn predates_client_settings(names: &str) -> bool {
-    names.split(' ').any(|word| ["0.1.0", "0.1.1", "0.1.2"].contains(&word))
 }
 
 /// Asks a binary what it was built as.

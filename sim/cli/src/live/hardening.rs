@@ -53,9 +53,8 @@ impl Machines<'_> {
         let peers = self.cast.printed(&Vec::from_iter(nodes), &|node| self.proxy.listens(node).to_string());
         command.arg("--bootstrap").arg(peers);
         command.args(self.readers.get(home).and_then(Reader::key_argument));
-        // A scenario may publish a statement that stops rounds. Release 07d5a64b has no such guard, and no such flag.
-        let help = Command::new(command.get_program()).args(["descriptor", "publish", "--help"]).output()?;
-        command.args(String::from_utf8_lossy(&help.stdout).contains("--force").then_some("--force"));
+        // A scenario may publish a statement that stops rounds.
+        command.arg("--force");
         Ok(command)
     }
 }

@@ -108,9 +108,6 @@ impl<'a> Machines<'a> {
         if binaries.rehearses_release() {
             cast.keep_old_descriptors();
         }
-        if !binaries.reads_client_settings() {
-            cast.omit_client_settings();
-        }
         // Readers take the network indices after all nodes.
         let proxy =
             NetworkProxy::start(cast.len() + scenario.deployments.len(), wires::model(scenario), random)?;

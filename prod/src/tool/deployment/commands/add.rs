@@ -229,14 +229,9 @@ fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> 
     {
         bail!("a relay needs the addresses of all aggregators: add them to deployment.toml");
     }
-    let word = if kind == Kind::Aggregator { "standby" } else { kind.name() };
-    let address = node.address.as_ref().map(|address| format!(" {address}")).unwrap_or_default();
-    deployment.report.equivalent =
-        (kind != Kind::Reader).then(|| format!("add FOLDER {word}{address} \\\n  --id {}", node.peer));
     sign(deployment, &mut node, matches)?;
     deployment.overrides.peers.insert(node.peer);
     if matches!(matches.try_get_one("pending"), Ok(Some(true))) {
-        deployment.report.equivalent = None;
         return Ok(deployment.next.admit_pending(node.peer)?);
     }
     Ok(deployment.next.admit(node)?)
@@ -269,15 +264,12 @@ fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> R
     };
     let name =
         if matches.try_contains_id("id").unwrap_or(false) { node.peer.short() } else { node.name.clone() };
-    let path = deployment.sign(&key, &format!("add-{name}"), |declares| {
+    deployment.sign(&key, &format!("add-{name}"), |declares| {
         declares.servers.retain(|server| Some(*server) != replaced);
         declares.addresses.retain(|peer, _| Some(*peer) != replaced);
         declares.servers.extend(is_server.then_some(node.peer));
         declares.addresses.insert(node.peer, address.clone());
     })?;
-    if is_server {
-        deployment.report.equivalent = Some(format!("apply FOLDER {}", path.display()));
-    }
     node.operator = Some(key.identity.peer());
     Ok(())
 }

@@ -97,18 +97,14 @@ fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) 
         Kind::Relay | Kind::Client | Kind::Archive | Kind::Reader => None,
     };
     let name = Some(deployment.name(peer)).filter(|it| node::is_plain(it)).unwrap_or_else(|| peer.short());
-    deployment.report.equivalent = Some(format!("remove FOLDER {}", peer.short()));
     if let Some(key) = key {
         let label = name.rsplit("-id-").next().unwrap_or_default();
-        let path = deployment.sign(&key, &format!("remove-{label}"), |declares| {
+        deployment.sign(&key, &format!("remove-{label}"), |declares| {
             declares.servers.remove(&peer);
             declares.addresses.remove(&peer);
             declares.servers.extend(predecessor.iter().map(|it| it.peer));
             declares.addresses.extend(predecessor.and_then(|it| Some((it.peer, it.address?))));
         })?;
-        if kind == Kind::Server {
-            deployment.report.equivalent = Some(format!("apply FOLDER {}", path.display()));
-        }
     }
     deployment.next.remove(peer, &name);
     Ok(())

@@ -12,7 +12,7 @@ use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::{Effect, Step};
 use crate::tool::node::Target;
-use crate::tool::node::status::{has_active_leader, until};
+use crate::tool::node::status::until;
 
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -91,5 +91,5 @@ impl Restart {
 fn is_committee_whole(status: &Value) -> bool {
     let mut voters =
         status["servers"].as_array().into_iter().flatten().filter(|server| server["vote"] == "voter");
-    has_active_leader(status) && voters.all(|voter| voter["linked"] == true)
+    status["leader_active"] == true && voters.all(|voter| voter["linked"] == true)
 }

@@ -39,8 +39,6 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     overrides.variables.extend(
         given.keys().copied().chain(matches.contains_id("min-participants").then_some(MIN_PARTICIPANTS)),
     );
-    let flags = SHARED.iter().filter_map(|it| Some(format!(" --{} {}", it.flag, given.get(it.variable)?)));
-    report.equivalent = Some(format!("set FOLDER{}", String::from_iter(flags)));
     let names_period = given.contains_key(ROUND_PERIOD);
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;

@@ -284,7 +284,7 @@ impl Deployment {
 
         let text = format!(
             "Tell the other operators what you have changed.{} Each runs this, and follows the steps that it prints. \
-             For a relay, for release 0.1.3, or if that fails, give them {DESCRIPTION} in place of --from:",
+             For a relay, or if that fails, give them {DESCRIPTION} in place of --from:",
             if self.needs_force() { " They must confirm it with --force." } else { "" }
         );
         all.push((text, command));
@@ -318,12 +318,6 @@ impl Deployment {
         if self.is_independent() {
             let flag = self.install_flag();
             commands += &if has_new_descriptor { flag.replace(' ', " \\\n  ") } else { flag.to_owned() };
-        } else {
-            let copy = if has_new_descriptor { &format!(", after copying {DESCRIPTOR}") } else { "" };
-            let earlier = self.report.equivalent.as_deref().or(has_new_descriptor.then_some("set FOLDER"));
-            commands.extend(
-                earlier.map(|it| format!("\n# or, with release 0.1.1{copy}:\nzipnet deployment {it}")),
-            );
         }
         vec![(text, commands)]
     }

@@ -23,8 +23,6 @@ pub(crate) struct Report {
     /// Whether any of those differs, or is unknown.
     has_open_peers: bool,
     steps: Vec<String>,
-    /// The arguments with which a release without descriptions makes the same change in another folder.
-    pub(crate) equivalent: Option<String>,
 }
 
 /// Texts in the order of their arrival, each with the names that it concerns.

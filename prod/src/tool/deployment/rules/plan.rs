@@ -120,11 +120,6 @@ impl Plan {
         }
         let pending = &after.pending - &before.pending;
         self.changes.extend((!pending.is_empty()).then(|| format!("pending: {}", short_ids(&pending))));
-        if !pending.is_empty() && after.descriptor.client_settings.is_empty() {
-            self.notes.push(
-                "pending members take part only once no operator or server runs release 0.1.2".to_owned(),
-            );
-        }
         for node in &after.nodes {
             if let Some((old, new)) = after.move_since(before, node.peer) {
                 self.changes.push(format!("address of {}: {old} -> {new}", node.name));

@@ -63,8 +63,6 @@ pub(super) struct Hardening {
     is_recommended: bool,
     /// Whether descriptors require all operators by default, and not a majority.
     requires_all_operators: bool,
-    /// Whether descriptors carry the settings that clients share.
-    has_client_settings: bool,
     /// Whether they are public and leave the round period to the servers, as in release 0.1.4.
     is_of_old_release: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
@@ -101,7 +99,6 @@ impl Cast {
         let mut hardening = Hardening {
             is_recommended: scenario.recommended.is_some(),
             requires_all_operators: scenario.is_as_created(),
-            has_client_settings: scenario.recommended.is_some(),
             is_of_old_release: false,
             floors: scenario.deployed_floors(),
             exact_lists: scenario.exact_lists,
@@ -177,13 +174,6 @@ impl Cast {
         }
     }
 
-    /// Writes descriptors as `--client-settings false` does, for a release that cannot read those settings.
-    pub fn omit_client_settings(&mut self) {
-        if let Some(hardening) = &mut self.hardening {
-            hardening.has_client_settings = false;
-        }
-    }
-
     /// The other servers that a node's instance was founded with. `None` outside the recommended configuration.
     pub(super) fn recommended_bootstrap(&self, node: NodeId) -> Option<Vec<NodeId>> {
         let servers = self.founders(self.get(node).home, Role::Server).map(|(server, _)| server);
@@ -245,8 +235,7 @@ impl Cast {
 
     /// Whether a deployment serves only listed ids. One with an archive cannot, and neither can release 0.1.4.
     fn is_private(&self, home: usize) -> bool {
-        let is_current =
-            |hardening: &Hardening| hardening.has_client_settings && !hardening.is_of_old_release;
+        let is_current = |hardening: &Hardening| hardening.is_recommended && !hardening.is_of_old_release;
         self.hardening.as_ref().is_some_and(is_current) && self.archive_urls(home).is_empty()
     }
 
@@ -316,7 +305,7 @@ impl Cast {
     /// The values with which a deployment's clients start, if descriptors carry them.
     fn client_settings(&self, home: usize) -> ClientSettings {
         let mut settings = ClientSettings::default();
-        if self.hardening.as_ref().is_none_or(|hardening| !hardening.has_client_settings) {
+        if self.hardening.as_ref().is_none_or(|hardening| !hardening.is_recommended) {
             return settings;
         }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, MAX_ABSENT, SECRET, SEND_DELAY};
+use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET, SECRET};
 use zipnet_link::config::descriptor::Descriptor;
 
 use super::{Deployment, inheritance};
@@ -230,9 +230,6 @@ fn describe(folder: &NodeFolder, next: &Configuration, difference: &Difference, 
             name,
             if names_peers { format!("new {variable}") } else { format!("{variable} {old} -> {new}") },
         );
-        if setting.old.is_none() && [MAX_ABSENT, SEND_DELAY].contains(&variable) {
-            report.note(name, &format!("upgrade first, because 0.1.1 does not start with {variable}"));
-        }
     }
     if folder.stored.descriptor != next.descriptor {
         report.changed(name, "new descriptor".to_owned());
