@@ -1,4 +1,4 @@
-//! File helpers of both tools: atomic replacement, secret files, and decoding text.
+//! File helpers of both tools: atomic replacement, and secret files.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write as _};
@@ -30,18 +30,6 @@ pub(crate) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
 pub(crate) fn replace_privately(folder: &Path, path: &Path, text: &str) -> io::Result<()> {
     fs::create_dir_all(folder)?;
     Replacement::of(path).private().write(text.as_bytes())
-}
-
-/// Decodes UTF-8, or UTF-16 with a byte order mark as PowerShell redirects output, and drops the mark.
-pub(crate) fn decode(content: &[u8]) -> String {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
-    match content {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8_lossy(rest).into_owned(),
-    }
 }
 
 /// Describes a JSON error by its line and kind, without quoting the file, which may hold a secret.

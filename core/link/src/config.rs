@@ -56,7 +56,7 @@ use zipnet_facts::variable::{
 
 pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
-pub use self::files::{content_key, read_files};
+pub use self::files::{content_key, read_files, secret_of_file};
 pub use self::mistake::{ConfigError, Warning};
 pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
 pub use self::peer_list::{

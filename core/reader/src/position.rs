@@ -89,7 +89,7 @@ impl Positions {
     /// # Errors
     /// If a line is not a position.
     pub fn parse(current: &str, earlier: &str) -> Result<Self, NoPosition> {
-        let is_blank = |text: &str| text.trim_start_matches('\u{feff}').trim().is_empty();
+        let is_blank = |text: &str| text.trim().is_empty();
         if is_blank(current) {
             return Ok(Self::default());
         }

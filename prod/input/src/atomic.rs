@@ -1,9 +1,11 @@
 //! Replaces a file so that readers, and a restart after a power failure, find either the old content or the new one.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use tempfile::{Builder, NamedTempFile, TempPath};
 
 /// The atomic and durable replacement of a file, which need not exist. A symbolic link is replaced, and not followed.
 #[derive(Clone, Copy, Debug)]
@@ -44,16 +46,10 @@ impl<'a> Replacement<'a> {
     /// # Errors
     /// If `fill` or the file system reports an error. No temporary file is left.
     pub fn write_with(self, fill: impl FnOnce(File) -> io::Result<()>) -> io::Result<()> {
-        let (temporary, file) = self.create_temporary()?;
-
-        let filled = file.try_clone().and_then(fill);
-        let synced = filled.and_then(|()| file.sync_all());
-        let renamed = synced.and_then(|()| fs::rename(&temporary, self.path));
-        if renamed.is_err() {
-            // The first error is the one to report.
-            drop(fs::remove_file(&temporary));
-            return renamed;
-        }
+        let temporary = self.create_temporary()?;
+        fill(temporary.as_file().try_clone()?)?;
+        temporary.as_file().sync_all()?;
+        temporary.persist(self.path)?;
 
         match File::open(self.folder()).and_then(|folder| folder.sync_all()) {
             // A folder may be writable but not readable, and some file systems cannot sync one.
@@ -64,25 +60,16 @@ impl<'a> Replacement<'a> {
         }
     }
 
-    fn create_temporary(&self) -> io::Result<(PathBuf, File)> {
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create_new(true).mode(self.mode);
+    fn create_temporary(&self) -> io::Result<NamedTempFile> {
+        // The library's own `open` would put the temporary name into every error.
+        let create =
+            |path: &Path| File::options().read(true).write(true).create_new(true).mode(self.mode).open(path);
+        let Some(path) = self.temporary else { return Builder::new().make_in(self.folder(), create) };
 
-        if let Some(path) = self.temporary {
-            // A leftover may be a hard or symbolic link, so it is removed rather than truncated.
-            return match fs::remove_file(path) {
-                Err(reason) if reason.kind() != ErrorKind::NotFound => Err(reason),
-                Ok(()) | Err(_) => Ok((path.to_owned(), options.open(path)?)),
-            };
-        }
-
-        let mut number = 0_u64;
-        loop {
-            let path = self.folder().join(format!(".tmp-{}-{number}", std::process::id()));
-            match options.open(&path) {
-                Err(reason) if reason.kind() == ErrorKind::AlreadyExists => number += 1,
-                created => return Ok((path, created?)),
-            }
+        // A leftover may be a hard or symbolic link, so it is removed rather than truncated.
+        match fs::remove_file(path) {
+            Err(reason) if reason.kind() != ErrorKind::NotFound => Err(reason),
+            Ok(()) | Err(_) => Ok(NamedTempFile::from_parts(create(path)?, TempPath::try_from_path(path)?)),
         }
     }
 

@@ -52,42 +52,30 @@ pub fn bytes(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// A whole file of at most `limit` bytes, without its byte order mark.
+/// The [text](decode) of a whole file of at most `limit` bytes.
 ///
 /// # Errors
-/// If it cannot be read. The kind is [`io::ErrorKind::InvalidData`] if it is too large or not UTF-8.
+/// If it cannot be read. The kind is [`io::ErrorKind::InvalidData`] if it is too large or no text.
 pub fn text(path: &Path, limit: u64) -> io::Result<String> {
-    decode(bytes(path, limit)?)
+    decode(&bytes(path, limit)?)
 }
 
-/// Like [`text`] with [`FILE_BYTES_MAX`], but keeps a byte order mark, for a parser that must see every character.
+/// Decodes UTF-8, or the encoding that a byte order mark names, and drops the mark.
 ///
 /// # Errors
-/// As [`text`].
-pub fn verbatim(path: impl AsRef<Path>) -> io::Result<String> {
-    utf8(bytes(path.as_ref(), FILE_BYTES_MAX)?)
+/// If the bytes are not valid in that encoding.
+pub fn decode(bytes: &[u8]) -> io::Result<String> {
+    match salvage(bytes) {
+        (text, false) => Ok(text),
+        (_, true) => Err(invalid("it is not UTF-8 text: save it as UTF-8".to_owned())),
+    }
 }
 
-/// Decodes UTF-8, and drops a byte order mark.
-///
-/// # Errors
-/// If the bytes have another encoding.
-pub fn decode(mut bytes: Vec<u8>) -> io::Result<String> {
-    if bytes.starts_with("\u{feff}".as_bytes()) {
-        bytes.drain(..3);
-    }
-    utf8(bytes)
-}
-
-fn utf8(bytes: Vec<u8>) -> io::Result<String> {
-    let zeros: Vec<bool> = bytes.iter().take(4).map(|byte| *byte == 0).collect();
-    let alternates = zeros == [true, false, true, false] || zeros == [false, true, false, true];
-    if alternates || matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-        return Err(invalid("it is UTF-16: save it as UTF-8".to_owned()));
-    }
-    String::from_utf8(bytes).map_err(|wrong| {
-        invalid(format!("it is not UTF-8 from byte {} on", wrong.utf8_error().valid_up_to()))
-    })
+/// Like [`decode`], for a file whose last write a crash may have cut. Also returns whether it has replaced invalid bytes.
+#[must_use]
+pub fn salvage(bytes: &[u8]) -> (String, bool) {
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    (text.into_owned(), is_malformed)
 }
 
 fn invalid(reason: String) -> io::Error {

@@ -39,7 +39,8 @@ impl Source {
     fn read(&self) -> Content {
         match self {
             Self::Clients(path) | Self::Servers(path) => {
-                zipnet_input::verbatim(path).map_err(|reason| reason.to_string())
+                zipnet_input::text(path.as_ref(), zipnet_input::FILE_BYTES_MAX)
+                    .map_err(|reason| reason.to_string())
             }
             Self::Settings(path) => {
                 let all = settings::read(path).map_err(|unreadable| unreadable.reasons.join("; "))?;

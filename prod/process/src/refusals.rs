@@ -72,7 +72,7 @@ impl Refusals {
     /// Like [`Self::check`], for a folder that this process has not locked, and that need not exist.
     pub(crate) fn check_in(folder: &Path) -> Result<BTreeSet<PeerId>, String> {
         let path = folder.join(FILE);
-        match zipnet_input::verbatim(&path) {
+        match zipnet_input::text(&path, zipnet_input::FILE_BYTES_MAX) {
             Ok(text) => Self::read_at(&path.display().to_string(), &text),
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(BTreeSet::new()),
             Err(reason) => Err(format!("failed to read {}: {reason}", path.display())),

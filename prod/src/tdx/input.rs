@@ -13,7 +13,6 @@ use zipnet_transport::attestation;
 
 use super::arguments::time;
 use crate::error::{CliError, Context as _};
-use crate::files;
 
 /// Leaves room for hex in UTF-16, and for an event log beside the quote in JSON.
 const FILE_BYTES_MAX: usize = 4 << 20;
@@ -26,8 +25,7 @@ pub(super) fn read(path: &Path, bytes_max: usize) -> Result<Vec<u8>, CliError> {
 }
 
 pub(super) fn read_text(path: &Path, bytes_max: usize) -> Result<String, CliError> {
-    String::from_utf8(read(path, bytes_max)?)
-        .map_err(|_| format!("failed to read {}: it is not a text file", path.display()).into())
+    zipnet_input::text(path, bytes_max as u64).path_context("failed to read", path)
 }
 
 pub(super) fn read_collateral(path: &Path) -> Result<Collateral, CliError> {
@@ -56,11 +54,9 @@ pub(super) fn read_manifest(path: &Path) -> Result<SignedManifest, CliError> {
 /// Reads a quote that was saved as binary or as text. Its structure is not checked.
 pub(super) fn read_quote(path: &Path) -> Result<Vec<u8>, CliError> {
     let content = read(path, FILE_BYTES_MAX)?;
-    let decoded = files::decode(&content);
     // A binary quote starts with its version, which is a control character.
-    if decoded.contains(|c: char| c.is_control() && !c.is_whitespace()) {
-        return Ok(content);
-    }
+    let is_text = |text: &String| !text.contains(|c: char| c.is_control() && !c.is_whitespace());
+    let Some(decoded) = zipnet_input::decode(&content).ok().filter(is_text) else { return Ok(content) };
     if content.len() > FILE_BYTES_MAX {
         return Err(format!("it exceeds {FILE_BYTES_MAX} bytes")).path_context(MALFORMED_QUOTE, path);
     }

@@ -96,8 +96,7 @@ impl Folder {
     }
 
     fn settings(&self, node: &str) -> BTreeMap<String, String> {
-        let settings =
-            zipnet_transport::environment::read(self.read(&format!("{node}/node.env")).as_bytes()).unwrap();
+        let settings = zipnet_transport::environment::read(&self.read(&format!("{node}/node.env"))).unwrap();
         settings.into_iter().map(|it| (it.name.trim_start_matches("ZIPNET_").to_owned(), it.value)).collect()
     }
 

@@ -241,7 +241,7 @@ fn read_text(path: &Path, bytes_max: usize) -> io::Result<String> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other("it is not a regular file"));
     }
-    String::from_utf8(read(path, bytes_max)?).map_err(|_| io::Error::other("it is not a text file"))
+    zipnet_input::text(path, bytes_max as u64)
 }
 
 /// Reads at most `bytes_max + 1` bytes of a file. The extra byte lets the caller detect an oversized file.

@@ -89,8 +89,6 @@ impl fmt::Display for Mistake {
     }
 }
 
-const MARK: &str = "the file begins with a byte order mark: save it as UTF-8 without one";
-const NO_TEXT: &str = "the line is not valid UTF-8";
 const NO_SIGN: &str = "the line is not an assignment: write NAME=value";
 const EXPORT: &str = "this file is not a shell script: write NAME=value, without export";
 const NO_NAME: &str = "the text before the = is not a variable name: write NAME=value";
@@ -104,20 +102,7 @@ const TWO: &str =
 ///
 /// # Errors
 /// All syntax errors up to the first unclosed quote, after which the rest cannot be parsed.
-pub fn read(bytes: &[u8]) -> Result<Vec<Setting>, Vec<Mistake>> {
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        Err(reason) => {
-            let before = bytes.get(..reason.valid_up_to()).unwrap_or_default();
-            let line = 1 + before.iter().filter(|byte| **byte == b'\n').count();
-            let start = before.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
-            let line_start = std::str::from_utf8(before.get(start..).unwrap_or_default()).unwrap_or_default();
-            return Err(vec![Mistake { line, variable: known(line_start), what: NO_TEXT }]);
-        }
-    };
-    if text.starts_with('\u{feff}') {
-        return Err(vec![Mistake { line: 1, variable: None, what: MARK }]);
-    }
+pub fn read(text: &str) -> Result<Vec<Setting>, Vec<Mistake>> {
     let mut reader = Reader { rest: text.chars(), line: 1 };
     let (mut settings, mut mistakes) = (Vec::new(), Vec::new());
     while let Some(first) = reader.next() {
@@ -284,7 +269,7 @@ mod tests {
     use super::*;
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        read(text.as_bytes()).unwrap().into_iter().map(|set| (set.name, set.value)).collect()
+        read(text.as_ref()).unwrap().into_iter().map(|set| (set.name, set.value)).collect()
     }
 
     /// The expected values are those that systemd reads from the same lines.
@@ -333,16 +318,12 @@ mod tests {
             (format!("ZIPNET_LISTEN=a\\\nZIPNET_SECRET={secret}\n"), format!("line 1, ZIPNET_LISTEN: {TWO}")),
             (format!("ZIPNET_LISTEN=a ZIPNET_SECRET={secret}\n"), format!("line 1, ZIPNET_LISTEN: {TWO}")),
             (format!("\nZIPNET_SECRET={secret}\u{200b}\n"), format!("line 2, ZIPNET_SECRET: {HIDDEN}")),
-            (format!("\u{feff}ZIPNET_SECRET={secret}"), format!("line 1: {MARK}")),
         ] {
-            let mistakes = read(text.as_bytes()).expect_err(&text);
+            let mistakes = read(text.as_ref()).expect_err(&text);
             assert_eq!(mistakes.iter().map(ToString::to_string).collect::<Vec<_>>(), [said], "{text}");
         }
-        let latin = [b"A=b\nZIPNET_SECRET=".as_slice(), b"zq\xe9"].concat();
-        let mistakes = read(&latin).expect_err("no UTF-8");
-        assert_eq!(mistakes[0].to_string(), format!("line 2, ZIPNET_SECRET: {NO_TEXT}"));
-        assert_eq!(read(b"one\ntwo\nA=b").expect_err("two lines").len(), 2);
-        let shown = format!("{:?}", read(format!("ZIPNET_SECRET={secret}").as_bytes()).unwrap());
+        assert_eq!(read("one\ntwo\nA=b").expect_err("two lines").len(), 2);
+        let shown = format!("{:?}", read(&format!("ZIPNET_SECRET={secret}")).unwrap());
         assert!(!shown.contains(secret), "{shown}");
     }
 

@@ -146,7 +146,7 @@ impl StateFolder {
     /// # Errors
     /// If the file system reports an error.
     pub fn read(&self, name: &str) -> io::Result<Option<String>> {
-        match zipnet_input::verbatim(self.0.path.join(name)) {
+        match zipnet_input::text(&self.0.path.join(name), zipnet_input::FILE_BYTES_MAX) {
             Ok(text) => Ok(Some(text)),
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(reason) => Err(reason),

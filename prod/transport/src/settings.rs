@@ -208,7 +208,9 @@ pub fn read_named_files(
             variables.insert(content_key(list.name), String::new());
         }
     }
-    read_files(variables, |path| zipnet_input::verbatim(path).map_err(|reason| reason.to_string()))
+    read_files(variables, |path| {
+        zipnet_input::text(path.as_ref(), FILE_BYTES_MAX).map_err(|reason| reason.to_string())
+    })
 }
 
 /// The variables that a configuration file sets.
@@ -218,7 +220,7 @@ pub fn read_named_files(
 pub fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
     let unreadable = |reasons| UnreadableFile { path: shown(path), reasons };
     let text =
-        zipnet_input::bytes(path, FILE_BYTES_MAX).map_err(|reason| unreadable(vec![reason.to_string()]))?;
+        zipnet_input::text(path, FILE_BYTES_MAX).map_err(|reason| unreadable(vec![reason.to_string()]))?;
     environment::read(&text)
         .map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
 }

@@ -55,7 +55,7 @@ fn line(from: &mut impl BufRead) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     match from.take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes)? as u64 {
         0 => Ok(None),
-        1..=LINE_BYTES_MAX => Ok(Some(decode(bytes)?.trim_ascii().to_owned())),
+        1..=LINE_BYTES_MAX => Ok(Some(decode(&bytes)?.trim_ascii().to_owned())),
         _ => Err(invalid(format!("it is longer than the limit of {} MiB", LINE_BYTES_MAX / MIB))),
     }
 }

@@ -116,8 +116,8 @@ impl Collateral {
                 &format_args!("{} bytes exceed {COLLATERAL_BYTES_MAX}", text.len()),
             ));
         }
-        let mut inner: QuoteCollateralV3 = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|reason| failed("the file", &reason))?;
+        let mut inner: QuoteCollateralV3 =
+            serde_json::from_str(text).map_err(|reason| failed("the file", &reason))?;
         inner.pck_certificate_chain = None;
         let tcb_info: TcbInfo =
             serde_json::from_str(&inner.tcb_info).map_err(|reason| failed("tcb_info", &reason))?;

@@ -292,7 +292,6 @@ impl SignedManifest {
         if text.len() > MANIFEST_BYTES_MAX {
             return Err(ManifestError(format!("{} bytes exceed {MANIFEST_BYTES_MAX}", text.len())));
         }
-        let text = text.trim_start_matches('\u{feff}');
         // First, so that a newer file is refused for its version and not for its fields.
         if let Ok(Header { format }) = serde_json::from_str(text)
             && !(1..=FORMAT).contains(&format)
@@ -432,7 +431,7 @@ impl FromStr for ReleaseKey {
 
 impl fmt::Display for ReleaseKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&hex::encode(self.0))
     }
 }
 

@@ -26,15 +26,8 @@ pub fn read_files(
             errors.push(ConfigError::Twice { variable, file });
             continue;
         }
-        match read(&path) {
-            Ok(text) => {
-                let text = text.strip_suffix('\n').unwrap_or(&text);
-                let text = text.strip_suffix('\r').unwrap_or(text);
-                match line_of_secret(text) {
-                    Ok(()) => drop(env.insert(variable.to_owned(), text.to_owned())),
-                    Err(why) => errors.push(ConfigError::Unreadable { file, path, why: why.to_owned() }),
-                }
-            }
+        match read(&path).and_then(|text| Ok(secret_of_file(&text)?.to_owned())) {
+            Ok(secret) => drop(env.insert(variable.to_owned(), secret)),
             Err(why) => errors.push(ConfigError::Unreadable { file, path, why }),
         }
     }
@@ -64,19 +57,21 @@ pub(super) fn content<'a>(env: &'a BTreeMap<String, String>, variable: &str) -> 
     Some((path, env.get(&content_key(variable)).map_or("", String::as_str)))
 }
 
-/// Whether the content of a file is one secret.
-fn line_of_secret(text: &str) -> Result<(), &'static str> {
+/// The secret in the text of a file, without the white space around it.
+///
+/// # Errors
+/// Why that is not one secret.
+pub fn secret_of_file(text: &str) -> Result<&str, &'static str> {
+    let text = text.trim();
     if text.is_empty() {
         Err("it is empty: write the secret into it")
-    } else if text.starts_with('\u{feff}') {
-        Err("it begins with a byte order mark: save it as UTF-8 without one")
     } else if text.contains(['\n', '\r']) {
         Err("it has several lines: keep only the one with the secret")
     } else if text.starts_with("ZIPNET_") {
         Err("it begins with the name of a variable: keep only the secret")
     } else if has_hidden(text) {
-        Err("it begins or ends with a space, or contains an invisible character: keep only the secret")
+        Err("it contains an invisible character: keep only the secret")
     } else {
-        Ok(())
+        Ok(text)
     }
 }

@@ -40,16 +40,7 @@ pub fn parse_peer(text: &str) -> Option<PeerId> {
 
 /// Like [`parse_peer`], for other keys.
 pub(super) fn parse_key(text: &str) -> Option<[u8; 32]> {
-    if text.len() != 64 {
-        return None;
-    }
-    let mut key = [0; 32];
-    for (byte, [high, low]) in key.iter_mut().zip(text.as_bytes().as_chunks().0) {
-        let high = char::from(*high).to_digit(16)?;
-        let low = char::from(*low).to_digit(16)?;
-        *byte = u8::try_from(high << 4 | low).ok()?;
-    }
-    Some(key)
+    hex::FromHex::from_hex(text).ok()
 }
 
 /// Reads the `peer=` value that a node prints at its start, or a bare peer id. Invisible characters are ignored.

@@ -110,7 +110,7 @@ impl Offer {
     /// If its first line is not the one that [`Self::text`] writes.
     pub fn parse(text: &str) -> Result<Self, NotAnOffer> {
         let (heading, description) = text.split_once('\n').ok_or(NotAnOffer)?;
-        let values = heading.trim_start_matches('\u{feff}').strip_prefix(HEADING).ok_or(NotAnOffer)?;
+        let values = heading.strip_prefix(HEADING).ok_or(NotAnOffer)?;
         let ["", changes, digest] = Vec::from_iter(values.trim_end().split(' '))[..] else {
             return Err(NotAnOffer);
         };
@@ -154,7 +154,7 @@ mod tests {
         let offer = Offer::new(revision(7, 1), "schema = 1\n");
         assert_eq!(Offer::parse(&offer.text()), Ok(offer.clone()));
 
-        let saved = format!("\u{feff}{}", offer.text().replace('\n', "\r\n"));
+        let saved = offer.text().replace('\n', "\r\n");
         assert_eq!(Offer::parse(&saved).map(|it| it.revision), Ok(offer.revision));
         for text in [
             "",

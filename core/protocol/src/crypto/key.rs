@@ -68,7 +68,7 @@ impl fmt::Display for PublicKey {
 impl fmt::Debug for PublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("PublicKey(")?;
-        self.0.iter().take(5).try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        f.write_str(&hex::encode(&self.0[..5]))?;
         f.write_str(")")
     }
 }

@@ -214,5 +214,5 @@ impl Line {
 }
 
 fn lines(text: &str) -> impl Iterator<Item = &str> {
-    text.trim_start_matches('\u{feff}').split_inclusive('\n').filter(|line| !line.trim().is_empty())
+    text.split_inclusive('\n').filter(|line| !line.trim().is_empty())
 }

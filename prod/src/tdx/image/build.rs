@@ -17,7 +17,7 @@ use zipnet_transport::attestation::now;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tdx::arguments::{file_argument, path};
-use crate::tdx::input::read;
+use crate::tdx::input::{read, read_text};
 use crate::tdx::text::line;
 
 /// The build script, in a source checkout.
@@ -64,7 +64,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     let folder = path(matches, "image");
     let more = matches.get_many::<String>("more").into_iter().flatten();
     if let Some(settings) = more.clone().skip_while(|word| *word != "--settings").nth(1) {
-        check_settings(&files::decode(&read(Path::new(settings), SETTINGS_BYTES_MAX)?)).context(settings)?;
+        check_settings(&read_text(Path::new(settings), SETTINGS_BYTES_MAX)?).context(settings)?;
     }
     let built = std::process::Command::new(RECIPE).arg(role).arg(folder).args(more).status();
     if !built.with_context(|| format!("failed to start {RECIPE}"))?.success() {

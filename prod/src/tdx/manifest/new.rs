@@ -16,9 +16,8 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::uki::Registers;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::files;
 use crate::tdx::arguments::{at_argument, file_argument, time};
-use crate::tdx::input::{MALFORMED_QUOTE, read, read_manifest, read_quote};
+use crate::tdx::input::{MALFORMED_QUOTE, read_manifest, read_quote, read_text};
 
 /// Labels and their MR_TD values.
 type Labelled = Vec<(String, Measurement)>;
@@ -179,7 +178,7 @@ fn to_drop(releases: &[Release], image: &str) -> Result<Vec<usize>, CliError> {
     let values = if path.is_dir() {
         listed(&path.join("releases.json"))?
     } else if path.exists() {
-        given(&files::decode(&read(path, MANIFEST_BYTES_MAX)?)).or_else(|_| listed(path))?
+        given(&read_text(path, MANIFEST_BYTES_MAX)?).or_else(|_| listed(path))?
     } else {
         given(image).unwrap_or_default()
     };
@@ -296,6 +295,6 @@ fn digits(text: &str) -> Result<Measurement, NoDigits> {
 }
 
 fn read_json<T: DeserializeOwned>(path: &Path, what: &str) -> Result<T, CliError> {
-    serde_json::from_str(&files::decode(&read(path, MANIFEST_BYTES_MAX)?))
+    serde_json::from_str(&read_text(path, MANIFEST_BYTES_MAX)?)
         .with_context(|| format!("{}: failed to read {what}", path.display()))
 }

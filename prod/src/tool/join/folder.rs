@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use zipnet::PeerId;
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::secret_of_file;
 use zipnet_process::terminal;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use super::upgrade;
 use crate::error::{CliError, Context as _, bail};
-use crate::files;
 use crate::tool::descriptor;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::word;
@@ -147,12 +147,14 @@ pub(super) fn read_identity(folder: &Path) -> Result<(String, PeerId), CliError>
         "restore it. To ask for admission as a new member instead, remove it if it exists, and also {}",
         folder.join(REQUEST).display()
     );
-    let bytes = zipnet_input::bytes(&path, zipnet_input::FILE_BYTES_MAX);
-    let secret = files::decode(&bytes.path_context("failed to read", &path).advice(&remedy)?);
-    let Some(identity) = identity(&secret) else {
+    let text = zipnet_input::text(&path, zipnet_input::FILE_BYTES_MAX)
+        .path_context("failed to read", &path)
+        .advice(&remedy)?;
+    let secret = secret_of_file(&text).unwrap_or_default();
+    let Some(identity) = identity(secret) else {
         bail!("{} does not hold 64 hexadecimal digits; {remedy}", path.display());
     };
-    Ok((secret.trim().to_owned(), identity.peer()))
+    Ok((secret.to_owned(), identity.peer()))
 }
 
 /// The descriptor that the member has joined with, if there is one.

@@ -18,7 +18,6 @@ use zipnet_transport::system::wall_clock;
 use super::board::SharedBoard;
 use super::folder::has_run;
 use super::period::Period;
-use crate::files;
 
 pub(super) const FILE: &str = "conversation";
 const _: () = assert!(CONVERSATION.version == VERSION);
@@ -68,7 +67,8 @@ impl Memory {
         let conversation = &mut board.lock().conversation;
         if !self.is_file_gone() {
             let restored = zipnet_input::bytes(&self.path(), FILE_BYTES_MAX).and_then(|bytes| {
-                Journal::restore(now, &files::decode(&bytes), conversation).map_err(io::Error::other)
+                Journal::restore(now, &zipnet_input::salvage(&bytes).0, conversation)
+                    .map_err(io::Error::other)
             });
             self.file = match restored {
                 Ok(()) => FileState::Present,

@@ -46,7 +46,7 @@ impl Period {
 
     /// `None` if the file is absent, damaged or ambiguous.
     pub(super) fn stored(folder: &Path) -> Option<Self> {
-        let text = files::decode(&zipnet_input::bytes(&folder.join(FILE), zipnet_input::MIB).ok()?);
+        let text = zipnet_input::text(&folder.join(FILE), zipnet_input::MIB).ok()?;
         let mut lines = text.trim().lines().map(str::trim);
         let length = parse(lines.next()?).ok()?;
         let applies_from = lines.next().map(str::parse).transpose().ok()?;

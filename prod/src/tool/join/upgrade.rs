@@ -59,7 +59,7 @@ async fn move_period(
 ) -> Result<(), CliError> {
     let Ok((units, name)) = service::place(member, environment) else { return Ok(()) };
     let path = units.join(format!("{name}.service"));
-    let unit = zipnet_input::verbatim(&path).unwrap_or_default();
+    let unit = zipnet_input::text(&path, zipnet_input::FILE_BYTES_MAX).unwrap_or_default();
     let Some((length, rest)) = split_period(&unit) else { return Ok(()) };
 
     if Period::stored(folder).is_none() {

@@ -80,15 +80,9 @@ impl File {
 
 /// Parses exactly `N` bytes from hexadecimal digits.
 fn digits<const N: usize>(text: &str) -> Result<[u8; N], CliError> {
-    let wrong = || format!("{text:?} is not {} hexadecimal digits", 2 * N);
-    if text.len() != 2 * N || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        return Err(wrong().into());
-    }
     let mut bytes = [0; N];
-    for (place, byte) in bytes.iter_mut().enumerate() {
-        let two = text.get(2 * place..2 * place + 2).ok_or_else(wrong)?;
-        *byte = u8::from_str_radix(two, 16).map_err(|_| wrong())?;
-    }
+    hex::decode_to_slice(text, &mut bytes)
+        .map_err(|_| format!("{text:?} is not {} hexadecimal digits", 2 * N))?;
     Ok(bytes)
 }
 

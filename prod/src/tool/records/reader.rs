@@ -153,7 +153,7 @@ pub(super) fn checked_config(
 /// Reads the descriptor's file into the variables, because a pipe can be read only once. Any mistake is left to the
 /// configuration, which reports it with the others.
 fn load_descriptor(variables: &mut BTreeMap<String, String>) -> Option<Descriptor> {
-    let text = zipnet_input::verbatim(variables.get(DESCRIPTOR)?).ok()?;
+    let text = zipnet_input::text(variables.get(DESCRIPTOR)?.as_ref(), zipnet_input::FILE_BYTES_MAX).ok()?;
     let descriptor = Descriptor::parse(&text).ok();
     variables.insert(content_key(DESCRIPTOR), text);
     descriptor

@@ -30,7 +30,7 @@ pub(crate) fn command() -> Command {
 pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::folder(matches, environment)?;
     let failed = || format!("failed to back up {}", folder.display());
-    let read = |name: &str| match zipnet_input::verbatim(folder.join(name)) {
+    let read = |name: &str| match zipnet_input::text(&folder.join(name), zipnet_input::FILE_BYTES_MAX) {
         Ok(text) => Ok(Some(text)),
         Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
         Err(reason) => Err(reason).context(name).with_context(failed),

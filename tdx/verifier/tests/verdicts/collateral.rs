@@ -34,7 +34,7 @@ fn gate(scene: &Scene, collateral: Vec<Collateral>) -> Result<TdxGate, Refused> 
 #[test]
 fn real_collateral_verifies_under_intels_root_only() {
     for (quote, text) in [(V4, V4_COLLATERAL), (V5, V5_COLLATERAL)] {
-        let verified = Verifier::intel().verify_collateral(read(&format!("\u{feff}{text}\r\n"))).unwrap();
+        let verified = Verifier::intel().verify_collateral(read(&format!("{text}\r\n"))).unwrap();
         assert_eq!(verified.ca(), Some(PckCa::Platform));
         assert_eq!(platform_of(quote), Ok((verified.fmspc(), PckCa::Platform)));
         let refused = Verifier::new(Scene::new().root).verify_collateral(read(text)).unwrap_err();

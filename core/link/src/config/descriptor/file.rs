@@ -292,7 +292,7 @@ impl TryFrom<StatementFile> for Statement {
 }
 
 pub(super) fn signature_text(signature: &Signature) -> String {
-    signature.0.iter().map(|byte| format!("{byte:02x}")).collect()
+    hex::encode(signature.0)
 }
 
 pub(super) fn parse_signature(text: &str) -> Result<Signature, Unreadable> {
@@ -343,7 +343,7 @@ pub(super) fn read<T: DeserializeOwned>(text: &str, format: Format<'static>) -> 
         #[serde(default)]
         format: String,
     }
-    let text = text.trim_start_matches('\u{feff}').trim_end();
+    let text = text.trim_end();
     if !text.trim_start().starts_with('{') {
         return Err(Unreadable::NoObject { expected: format.name, is_empty: text.is_empty() });
     }

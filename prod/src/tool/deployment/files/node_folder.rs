@@ -115,10 +115,8 @@ impl NodeFolder {
 }
 
 pub(crate) fn read_settings(files: &Files, path: &Path) -> Result<Option<EnvFile>, CliError> {
-    files
-        .read(path)?
-        .map(|bytes| EnvFile::parse(&bytes).map_err(|reason| files.unreadable(path, reason)))
-        .transpose()
+    let parse = |text: String| EnvFile::parse(&text).map_err(|reason| files.unreadable(path, reason));
+    files.text(path)?.map(parse).transpose()
 }
 
 /// The full path and the text of a file that must exist.

@@ -6,13 +6,12 @@ use zipnet_core::types::id::PeerId;
 use zipnet_input::FILE_BYTES_MAX;
 
 use crate::error::{CliError, Context as _, bail};
-use crate::files;
 use crate::tool::deployment::rules::request::Request;
 
 impl Request {
     pub(crate) fn read(path: &Path) -> Result<Self, CliError> {
-        let bytes = zipnet_input::bytes(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
-        Self::parse(&files::decode(&bytes)).path_context("failed to read", path)
+        let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
+        Self::parse(&text).path_context("failed to read", path)
     }
 
     /// Fails if writing this node's request there would destroy another file.

@@ -70,7 +70,10 @@ impl Files {
 
     /// Like [`Self::read`], for UTF-8.
     pub(crate) fn text(&self, path: &Path) -> Result<Option<String>, CliError> {
-        self.read(path)?.map(zipnet_input::decode).transpose().map_err(|reason| self.unreadable(path, reason))
+        self.read(path)?
+            .map(|bytes| zipnet_input::decode(&bytes))
+            .transpose()
+            .map_err(|reason| self.unreadable(path, reason))
     }
 
     pub(crate) fn unreadable(&self, path: &Path, reason: impl Into<CliError>) -> CliError {

@@ -23,14 +23,14 @@ impl Entry {
 
 impl EnvFile {
     /// Parses a file as the node does.
-    pub(crate) fn parse(bytes: &[u8]) -> Result<Self, Error> {
+    pub(crate) fn parse(file: &str) -> Result<Self, Error> {
         let mistakes = |all: Vec<_>| Error::MalformedSettings(all.iter().map(ToString::to_string).collect());
-        let mut settings = environment::read(bytes).map_err(mistakes)?.into_iter().peekable();
+        let mut settings = environment::read(file).map_err(mistakes)?.into_iter().peekable();
         let (mut entries, mut text) = (Vec::new(), String::new());
-        for line in list_lines(&String::from_utf8_lossy(bytes)) {
+        for line in list_lines(file) {
             text.push_str(line);
             // An entry is complete once it parses as it does within the whole file.
-            let setting = match environment::read(text.as_bytes()).as_deref() {
+            let setting = match environment::read(&text).as_deref() {
                 Ok([]) => None,
                 Ok([own]) if settings.peek().is_some_and(|whole| whole.value == own.value) => settings.next(),
                 Ok(_) | Err(_) => continue,
@@ -146,8 +146,7 @@ mod tests {
         for end in ["\n", "\r\n", "\r"] {
             let saved = |text: &str| text.replace('\n', end);
             let mut file =
-                EnvFile::parse(saved("# own\nA = 'x y'\n\nB=1\nC=gone\nB=2\n#D=off\nE=5").as_bytes())
-                    .unwrap();
+                EnvFile::parse(&saved("# own\nA = 'x y'\n\nB=1\nC=gone\nB=2\n#D=off\nE=5")).unwrap();
             assert_eq!(
                 (file.get("A"), file.get("B"), file.disabled("D")),
                 (Some("x y"), Some("2"), Some("off"))
@@ -162,11 +161,11 @@ mod tests {
 
     #[test]
     fn a_continued_line_is_one_assignment_and_a_written_value_reads_back() {
-        let mut file = EnvFile::parse(b"A=1,\\\n2\nB=3\n").unwrap();
+        let mut file = EnvFile::parse("A=1,\\\n2\nB=3\n").unwrap();
         assert_eq!(file.get("A"), Some("1,2"));
         let awkward = r#"a "b" \c 'd' $e"#;
         file.set("A", awkward);
-        let read = EnvFile::parse(file.text().as_bytes()).unwrap();
+        let read = EnvFile::parse(&file.text()).unwrap();
         assert_eq!((read.get("A"), read.get("B"), read.names().count()), (Some(awkward), Some("3"), 2));
     }
 }

@@ -47,9 +47,7 @@ impl Bookmark {
         // All names of a position share this file, unless a link has its own or the target's folder is read-only.
         let [own, shared] = [path, &target].map(|path| path.with_added_extension("logs"));
         let earlier = if own.exists() || lock.is_none() { own } else { shared };
-        let read = |path: &Path| match zipnet_input::bytes(path, zipnet_input::FILE_BYTES_MAX)
-            .map(|bytes| files::decode(&bytes))
-        {
+        let read = |path: &Path| match zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX) {
             Err(reason) if reason.kind() == io::ErrorKind::NotFound => Ok(String::new()),
             text => text.path_context(failed, path),
         };
