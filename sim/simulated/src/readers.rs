@@ -35,8 +35,8 @@ use zipnet_reader::{
 };
 use zipnet_scenarios_format::words::Metric;
 use zipnet_sim_engine::site::Processes as _;
+use zipnet_sim_engine::site::Refusal;
 use zipnet_sim_engine::site::cast::NodeId;
-use zipnet_sim_engine::site::{Refusal, Site as _};
 use zipnet_sim_node::defect::Defects;
 use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::disk::DiskImage;

@@ -15,10 +15,9 @@ use zipnet_link::control::Exit;
 use zipnet_reports_format::{Checkpoint, Counts};
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::verbs::Always;
-use zipnet_scenarios_format::words::Word as _;
 use zipnet_sim_engine::site::cast::Cast;
 use zipnet_sim_engine::site::{
-    Ended, Faults, LinePlace, NodeEvent, NodeReport, Outcome, Processes, Queries, Site, Stop, Upgrade,
+    Ended, LinePlace, NodeEvent, NodeReport, Outcome, Queries, Site, Stop, Upgrade,
 };
 use zipnet_sim_world::chain::View;
 use zipnet_sim_world::disk::DiskImage;

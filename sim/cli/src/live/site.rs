@@ -12,7 +12,7 @@ use zipnet_properties::Seen;
 use zipnet_reports_format::Counts;
 use zipnet_scenarios_format::verbs::Always;
 use zipnet_sim_engine::site::cast::Cast;
-use zipnet_sim_engine::site::{Ended, Later, NodeEvent, Outcome, Processes, Site, Stop};
+use zipnet_sim_engine::site::{Ended, Later, NodeEvent, Outcome, Site, Stop};
 
 use super::machines::{Machines, broken};
 use crate::stopwatch::sleep;

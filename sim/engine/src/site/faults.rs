@@ -2,7 +2,6 @@
 
 use core::time::Duration;
 
-use serde::Deserialize;
 use zipnet_scenarios_format::words::{self, Deviation, DiskFate, Hosting};
 
 use super::cast::NodeId;

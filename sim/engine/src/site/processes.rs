@@ -3,7 +3,6 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
-use serde::Deserialize;
 use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::ClientList;

@@ -1,6 +1,5 @@
 //! The part of a [`Site`](super::Site) that is [`Queries`].
 
-use serde::Deserialize;
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_link::status::Status;
 use zipnet_scenarios_format::words::{self};

@@ -13,7 +13,7 @@ use zipnet_node::world::Address;
 use zipnet_properties::access::Access;
 use zipnet_properties::{Request, Seen, Setting};
 use zipnet_scenarios_format::node::Role;
-use zipnet_scenarios_format::words::{Apply, Word as _};
+use zipnet_scenarios_format::words::Apply;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
 use zipnet_sim_engine::site::{
     Ended, Later, Order, PlatformChange, Processes, Refusal, Retired, Site, Started, Stop, Submission,

@@ -6,7 +6,7 @@ use zipnet_link::status::Status;
 use zipnet_node::server::plan::{Plan, Step};
 use zipnet_scenarios_format::words::{self, Metric, Word as _};
 use zipnet_sim_engine::site::cast::{NodeId, instance_of};
-use zipnet_sim_engine::site::{Foreseen, Judged, Later, Queries, Refusal, Site};
+use zipnet_sim_engine::site::{Foreseen, Judged, Later, Queries, Refusal};
 use zipnet_sim_world::runtime::SimRuntime;
 
 use crate::machines::{Machines, VIEW_WAIT};

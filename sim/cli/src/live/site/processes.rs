@@ -9,11 +9,11 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 use zipnet_link::config::ClientList;
 use zipnet_properties::{Fault, Seen, Setting};
-use zipnet_scenarios_format::words::{Apply, Word as _};
+use zipnet_scenarios_format::words::Apply;
 use zipnet_sim_engine::site::cast::{Hint, NodeId};
 use zipnet_sim_engine::site::{
-    Ended, Later, Order, PlatformChange, Processes, Queries, Refusal, Retired, Site, Started, Stop,
-    Submission, Upgrade, round_params,
+    Ended, Later, Order, PlatformChange, Processes, Refusal, Retired, Site, Started, Stop, Submission,
+    Upgrade, round_params,
 };
 
 use super::RETIRE_PATIENCE;

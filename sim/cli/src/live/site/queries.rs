@@ -7,7 +7,7 @@ use zipnet_link::status::Status;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::words::{self, Word as _};
 use zipnet_sim_engine::site::cast::NodeId;
-use zipnet_sim_engine::site::{Foreseen, Judged, Later, Queries, Site};
+use zipnet_sim_engine::site::{Foreseen, Judged, Later, Queries};
 
 use super::beside;
 use crate::live::admin::{self};
