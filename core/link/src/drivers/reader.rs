@@ -122,6 +122,9 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             self.runner.machine.resume_after(log, round, digest);
         }
         self.runner.news.take_input(host.now(), &input);
+        if self.runner.machine.held() > 0 {
+            self.runner.news.expect_old_records();
+        }
         self.runner.step(host, input);
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }

@@ -38,6 +38,11 @@ impl News {
         }
     }
 
+    /// The last input may release records that have waited for a predecessor.
+    pub(crate) const fn expect_old_records(&mut self) {
+        self.is_unasked = false;
+    }
+
     pub(crate) fn take_refusal(&mut self, now: Time) {
         self.asked_at.values_mut().for_each(|at| *at = now);
     }
