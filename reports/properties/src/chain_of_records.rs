@@ -32,7 +32,7 @@ pub struct ChainOfRecords {
     told: LiteMap<usize, (LogId, Round)>,
     /// By node: the last record that it finalized while it was Byzantine. Perhaps no honest node has reported it.
     unverified: LiteMap<usize, Digest>,
-    /// All records that Byzantine nodes have reported, and the nodes that may have skipped them with a snapshot.
+    /// All records that Byzantine nodes have reported, and the nodes that may have skipped them with a snapshot, their own included.
     claimed: BTreeSet<Digest>,
     installed: LiteSet<usize>,
     /// The nodes whose start was observed.
@@ -112,6 +112,7 @@ impl Property for ChainOfRecords {
         let is_forged = self.majority.has_forged(seen, cluster);
         if let Seen::Started(start) = seen {
             self.started.insert(subject.node);
+            self.installed.insert(subject.node);
             self.shown.remove(&subject.node);
             if start.reads {
                 self.shown.insert(subject.node, Default::default());
