@@ -18,6 +18,8 @@ const GAP_MS: (u64, u64) = (20, 12_000);
 /// How often a row begins on several nodes of a role at once.
 const SEVERAL_PERMILLE: u32 = 150;
 
+const STATEMENT_VERBS: [&str; 2] = ["publish-statement", "end-logs"];
+
 /// The text of the steps and faults.
 pub(super) struct Script {
     pub(super) text: String,
@@ -159,6 +161,13 @@ impl Procedure {
     }
 
     fn expand(&mut self, template: &str, node: Node, other: Option<Node>) -> Vec<String> {
+        // Some node must take a statement.
+        if STATEMENT_VERBS.iter().any(|verb| template.contains(verb))
+            && self.instance.all(Kind::Server).into_iter().all(|server| is_down(&self.ongoing, server))
+        {
+            self.release_servers();
+        }
+
         let template = ABBREVIATIONS.iter().fold(template.to_owned(), |text, (short, long)| {
             template::draw(&text, &mut self.random).replace(short, long)
         });
@@ -171,10 +180,12 @@ impl Procedure {
                 return some;
             }
             match placeholder.strip_prefix("running_") {
-                Some(all) => {
-                    let is_down = |it: &Node| self.ongoing.iter().any(|ongoing| ongoing.stops(*it));
-                    self.instance.named(all, node).into_iter().filter(|it| !is_down(it)).collect()
-                }
+                Some(all) => self
+                    .instance
+                    .named(all, node)
+                    .into_iter()
+                    .filter(|it| !is_down(&self.ongoing, *it))
+                    .collect(),
                 None if placeholder == "other" => Vec::from_iter(other),
                 None => self.instance.named(placeholder, node),
             }
@@ -318,4 +329,8 @@ impl Ongoing {
     fn stops(&self, node: Node) -> bool {
         self.node == node && self.row.holds == Hold::Process
     }
+}
+
+fn is_down(ongoing: &[Ongoing], node: Node) -> bool {
+    ongoing.iter().any(|it| it.stops(node))
 }
