@@ -122,10 +122,11 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             self.runner.machine.resume_after(log, round, digest);
         }
         self.runner.news.take_input(host.now(), &input);
-        if self.runner.machine.held() > 0 {
-            self.runner.news.expect_old_records();
-        }
+        let (tip, has_held) = (self.runner.machine.tip(), self.runner.machine.held() > 0);
         self.runner.step(host, input);
+        if let Some((log, round, _)) = self.runner.machine.tip().filter(|new| Some(*new) != tip) {
+            self.runner.news.take_chained(log, round, has_held);
+        }
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }
 

@@ -19,6 +19,8 @@ pub struct News {
     /// Whether the last message came later than the answers to that.
     is_unasked: bool,
     newest: Option<(LogId, Round)>,
+    /// The newest record that did not come as news.
+    old_through: Option<(LogId, Round)>,
     /// When the node took its first records, which may be old ones that it has waited for or requested.
     first_at: Option<Time>,
     /// When a record last came as news.
@@ -38,9 +40,12 @@ impl News {
         }
     }
 
-    /// The last input may release records that have waited for a predecessor.
-    pub(crate) const fn expect_old_records(&mut self) {
-        self.is_unasked = false;
+    /// Notes the newest record that the last input has added to a reader's chain. It may come out much later, after a wait
+    /// for signatures. If the reader `has_held` records for a predecessor, it may be one of those.
+    pub(crate) const fn take_chained(&mut self, log: LogId, round: Round, has_held: bool) {
+        if has_held || !self.is_unasked {
+            self.old_through = Some((log, round));
+        }
     }
 
     pub(crate) fn take_refusal(&mut self, now: Time) {
@@ -49,12 +54,13 @@ impl News {
 
     /// Notes a record that the last input has brought. Harmless if repeated.
     pub(crate) fn take_record(&mut self, now: Time, record: &Record) {
-        if self.newest.is_some_and(|(log, round)| log == record.log && round >= record.round) {
+        let covers = |(log, round): (LogId, Round)| log == record.log && round >= record.round;
+        if self.newest.is_some_and(covers) {
             return;
         }
         self.newest = Some((record.log, record.round));
         let first_at = *self.first_at.get_or_insert(now);
-        if self.is_unasked && now.since(first_at) >= LATE {
+        if self.is_unasked && now.since(first_at) >= LATE && !self.old_through.is_some_and(covers) {
             self.last_at = Some(now);
         }
     }
