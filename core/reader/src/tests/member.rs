@@ -116,6 +116,23 @@ fn a_gap_is_fetched_as_far_as_the_history_has_it_by_then() {
 }
 
 #[test]
+fn a_lost_confirmation_is_fetched_from_the_history_even_across_a_gap() {
+    let log = pinned(1, 1..=6);
+    let provisional = Delivered { confirmed: false, ..log[1].clone() };
+    let without_r4 = [&log[..3], &log[4..]].concat();
+    for (history, expected) in
+        [(&log, "r2? r3 r4 r5 r6 r2"), (&without_r4, "r2? r3 GapOpened r4..r5 r5 r6 r2")]
+    {
+        // Time passes only while r4 is being fetched.
+        let mut world = World { delays: vec![Duration::from_secs(5)], ..World::new([archive(history)]) };
+        let live = [&provisional, &log[2], &log[4], &log[5]];
+        let stream =
+            read_all(&mut world, trusting(100, PINNED), &operators(&[]), &[log[0].position()], &live);
+        assert_eq!(stream, expected);
+    }
+}
+
+#[test]
 fn only_the_newest_32_gaps_are_tried_again() {
     let log = pinned(1, 1..=42);
     let gap_of = |missing: &Delivered| OpenGap {
@@ -165,11 +182,22 @@ fn read(
     after: &[Position],
     live: &Delivered,
 ) -> String {
+    read_all(world, start, operators, after, &[live])
+}
+
+fn read_all(
+    world: &mut World,
+    start: MemberStart,
+    operators: &Operators,
+    after: &[Position],
+    live: &[&Delivered],
+) -> String {
     let settings = settings(params(), after, world.archives.len());
     let feed = Arc::new(Feed::new(&settings));
-    let Delivered { record, digest, confirmed, note, .. } = live.clone();
     feed.statements(operators, &[]);
-    feed.report(&Report::RecordSeen { record, digest, confirmed, note });
+    for Delivered { record, digest, confirmed, note, .. } in live.iter().copied().cloned() {
+        feed.report(&Report::RecordSeen { record, digest, confirmed, note });
+    }
     feed.close();
     CatchUp::new(&settings, feed, &mut *world, Strict).for_member(start).run().now_or_never().unwrap();
 
