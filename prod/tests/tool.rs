@@ -14,6 +14,7 @@ mod mock_node;
 mod pasted;
 mod proxy;
 mod publishing;
+mod saved;
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -440,13 +440,10 @@ fn what_looks_like_something_else_is_refused_or_warned_about() {
 #[test]
 fn a_file_holds_one_secret_and_nothing_that_is_not_seen() {
     for (text, why) in [
-        ("\u{feff}zq7", "it begins with a byte order mark"),
-        ("zq7\n\n", "it has several lines"),
         ("zq7\nzq8\n", "it has several lines"),
         ("", "it is empty"),
         ("\n", "it is empty"),
-        ("zq7 \n", "it begins or ends with a space"),
-        ("zq\u{0}7", "it begins or ends with a space"),
+        ("zq\u{0}7", "it contains an invisible character"),
         ("ZIPNET_SECRET=zq7\n", "it begins with the name of a variable"),
     ] {
         let mut all = env(&[(SECRET_FILE, "/run/secret")]);

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{ADDRESSES, Folder};
+use crate::saved::SAVINGS;
 
 /// The settings that name a node itself or other nodes.
 const OWN: [&str; 8] =
@@ -308,30 +309,16 @@ fn a_folder_of_release_3998179a_keeps_its_earlier_changes() {
 }
 
 #[test]
-fn every_file_gives_the_same_result_however_it_was_saved_or_an_error_that_names_the_cause() {
-    type Save = fn(&str) -> Vec<u8>;
-    let savings: [(Save, &str); 6] = [
-        (|text| text.replace('\n', "\r\n").into(), ""),
-        (|text| text.replace('\n', "\r").into(), ""),
-        (|text| format!("\n{}\n", text.replace('\n', "\n\n")).into(), ""),
-        (|text| text.trim_end().into(), ""),
-        (|text| format!("\u{feff}{text}").into(), "byte order mark"),
-        (|text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(), "UTF-"),
-    ];
+fn every_file_gives_the_same_result_however_it_was_saved() {
     let original = Folder::init(&format!("{ADDRESSES} --clients 3"));
     let files = "descriptor.json offline/operator-1.key offline/operator-1.key.last server-1/node.env server-1/secret \
          server-1/committee-secret server-1/allowed-clients";
-    for (file, (save, cause)) in
-        files.split_whitespace().flat_map(|file| savings.map(|saving| (file, saving)))
-    {
+    for (file, save) in files.split_whitespace().flat_map(|file| SAVINGS.map(|save| (file, save))) {
         let folder = Folder::copy_of(&original.path);
         fs::write(folder.file(file), save(&folder.read(file))).unwrap();
-        let changes = ["add ./ server d.example:1", "remove ./ client-2"]
-            .map(|it| folder.run(&format!("deployment {it}")));
-        if let Some(failed) = changes.iter().find(|ended| ended.code != 0) {
-            assert!(!cause.is_empty(), "{file}: {}", failed.stderr);
-            failed.assert_code(1).assert_stderr(file).assert_stderr(cause);
-            continue;
+        for change in ["add ./ server d.example:1", "remove ./ client-2"] {
+            let ended = folder.run(&format!("deployment {change}"));
+            assert_eq!(ended.code, 0, "{file}: {}", ended.stderr);
         }
         for server in ["server-1", "server-4"] {
             assert_eq!(protections(&folder, server), protections(&original, "server-1"), "{file}");

@@ -1,0 +1,47 @@
+//! Files as editors and shells save them.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use super::home::Home;
+use crate::support::run;
+
+/// The ways of saving a text that must not change its meaning.
+pub(super) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
+    |text| text.replace('\n', "\r\n").into(),
+    |text| text.replace('\n', "\r").into(),
+    |text| format!("\n{}\n", text.replace('\n', "\n\n")).into(),
+    |text| text.trim_end().into(),
+    |text| text.replace('\n', " \n").into(),
+    |text| format!("\u{feff}{text}").into(),
+    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+];
+
+#[test]
+fn a_node_and_the_tool_read_every_saving_of_a_file_alike() {
+    let home = Home::new();
+    let fingerprint = home.init("group", "acme");
+    let settings = home.path("group/server-1/node.env").display().to_string();
+    let outputs = || {
+        let node = run("server", &["--config", &settings, "keys", "id"], &BTreeMap::new());
+        let verified =
+            home.run(&format!("descriptor verify ~/group/descriptor.json --fingerprint {fingerprint}"));
+        let checked = run("server", &["--config", &settings, "check"], &BTreeMap::new());
+        [node, verified, checked].map(|ended| (ended.code, ended.stdout))
+    };
+    let expected = outputs();
+    assert!(expected.iter().all(|(code, _)| *code == 0), "{expected:?}");
+
+    let of_node =
+        ["node.env", "secret", "committee-secret", "allowed-clients"].map(|name| format!("server-1/{name}"));
+    for file in of_node.iter().map(String::as_str).chain(["descriptor.json"]) {
+        let file = format!("group/{file}");
+        let text = home.read(&file);
+        for (number, save) in SAVINGS.iter().enumerate() {
+            fs::write(home.path(&file), save(&text)).unwrap();
+            assert_eq!(outputs(), expected, "{file}, saving {number}");
+        }
+        fs::write(home.path(&file), text).unwrap();
+    }
+}
