@@ -61,7 +61,7 @@ pub use zipnet_transport::folder::FolderError;
 pub use zipnet_transport::startup::StartupError;
 
 pub use self::config::{Config, Mistakes};
-pub use self::publisher::{Delivery, Publication, Publisher, Receipt, SendError, Settled, Withdrawer};
+pub use self::publisher::{Delivery, Publisher, Receipt, SendError, Withdrawer};
 pub use self::reader::{Broadcast, Doubt, Message, Reader};
 pub use self::running::{ConnectError, Ended};
 pub use self::warning::{Status, Warning};

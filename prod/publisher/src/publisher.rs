@@ -162,7 +162,7 @@ impl Publisher {
     /// and its repeats are over.
     ///
     /// The message is [dropped](Outcome::Dropped) if this publisher misses that round, or its machine is
-    /// [suspended](Settled::by_suspension) first. Sending it again at once would point to an author who has just returned.
+    /// [suspended](Delivery::by_suspension) first. Sending it again at once would point to an author who has just returned.
     ///
     /// While [`Publisher::status`] has the note `just-joined`, an observer can attribute the message to this publisher.
     ///
@@ -260,41 +260,30 @@ pub struct Receipt {
 }
 
 impl Future for Receipt {
-    type Output = Publication;
+    type Output = Delivery;
 
-    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Publication> {
-        self.poll_settled(context)
-            .map(|Settled { delivery, .. }| Publication { outcome: delivery.outcome, round: delivery.round })
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Delivery> {
+        self.outcome.poll_settled(context).map(|known| match known {
+            Some(control::Settled { fate, participants, by_suspension, .. }) => {
+                Delivery { outcome: fate.outcome, round: fate.sealed_for(), participants, by_suspension }
+            }
+            None => {
+                Delivery { outcome: Outcome::Unknown, round: None, participants: None, by_suspension: false }
+            }
+        })
     }
 }
 
 impl Receipt {
-    /// Like awaiting the receipt, and also gives the size of the message's anonymity set.
+    /// The same as awaiting the receipt.
     pub async fn delivery(self) -> Delivery {
-        self.settled().await.delivery
-    }
-
-    /// Like [`Receipt::delivery`], and also tells whether a suspension dropped the message.
-    pub async fn settled(mut self) -> Settled {
-        core::future::poll_fn(|context| self.poll_settled(context)).await
+        self.await
     }
 
     /// A handle that can withdraw the message while this receipt is being awaited.
     #[must_use]
     pub fn withdrawer(&self) -> Withdrawer {
         self.withdrawer.clone()
-    }
-
-    fn poll_settled(&mut self, context: &mut Context<'_>) -> Poll<Settled> {
-        self.outcome.poll_settled(context).map(|known| Settled {
-            delivery: match known {
-                Some(control::Settled { fate, participants, .. }) => {
-                    Delivery { outcome: fate.outcome, round: fate.sealed_for(), participants }
-                }
-                None => Delivery { outcome: Outcome::Unknown, round: None, participants: None },
-            },
-            by_suspension: known.is_some_and(|settled| settled.by_suspension),
-        })
     }
 }
 
@@ -313,43 +302,27 @@ impl Withdrawer {
     }
 }
 
-/// A [`Delivery`], and whether a suspension caused it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Settled {
-    /// What became of the message.
-    pub delivery: Delivery,
-    /// Whether the message was dropped because the machine was suspended while it waited. Sending it again at once would
-    /// point to its author, who has just returned.
-    pub by_suspension: bool,
-}
-
-/// A [`Publication`] with the size of its anonymity set.
+/// What became of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delivery {
-    /// As [`Publication::outcome`].
-    pub outcome: Outcome,
-    /// As [`Publication::round`].
-    pub round: Option<Round>,
-    /// How many clients took part in the round, this one included, if the message landed or collided. It is an upper bound
-    /// of the anonymity set: some of them may belong to an adversary.
-    pub participants: Option<u32>,
-}
-
-/// The outcome of a message, and its round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Publication {
     /// The outcome. In a coded instance, [`Outcome::Collided`] means that no round of its series delivered it.
     pub outcome: Outcome,
     /// The round that it landed in, or else the last one that it was sealed for, not counting repeats. `None` if the
     /// publisher ended before that was known: the outcome is [`Outcome::Unknown`] then. Also `None` if it expired or was
     /// withdrawn in the queue.
     pub round: Option<Round>,
+    /// How many clients took part in the round, this one included, if the message landed or collided. It is an upper bound
+    /// of the anonymity set: some of them may belong to an adversary.
+    pub participants: Option<u32>,
+    /// Whether the message was dropped because the machine was suspended while it waited. Sending it again at once would
+    /// point to its author, who has just returned.
+    pub by_suspension: bool,
 }
 
 /// Why a message was not accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum SendError {
     /// It is longer than [`Config::payload_bytes`].
     #[error(

@@ -9,7 +9,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use futures_core::Stream;
 use tokio::sync::mpsc;
 use zipnet_core::checks::Strict;
-use zipnet_core::crypto::tree::Tree;
 use zipnet_core::layout::slot::trimmed;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::checkpoint::Note;
@@ -191,11 +190,6 @@ impl Reader {
         core::future::poll_fn(|context| Pin::new(&mut *self).poll_next(context)).await
     }
 
-    /// Like [`Self::next`], with the verdict of a coded round and its place in its series. That is `None` with slots.
-    pub async fn next_with_decoding(&mut self) -> Option<Result<(Broadcast, Option<Decoding>), Doubt>> {
-        Some(self.next_delivered().await?.and_then(Broadcast::confirmed))
-    }
-
     /// The next item of the catch-up, for `zipnet join`. Cancel-safe. It is not part of the stable API.
     #[doc(hidden)]
     pub async fn next_item(&mut self) -> Option<Item> {
@@ -267,7 +261,7 @@ impl Stream for Reader {
     type Item = Result<Broadcast, Doubt>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.poll_delivered(context).map(|item| Some(item?.and_then(Broadcast::confirmed).map(|(it, _)| it)))
+        self.poll_delivered(context).map(|item| Some(item?.and_then(Broadcast::confirmed)))
     }
 }
 
@@ -295,6 +289,8 @@ pub struct Broadcast {
     /// Slots with a collision or garbage. In a coded round, messages that failed their check; a round that could not be
     /// decoded at all has none, and says so in its [`Decoding`].
     pub garbled: u32,
+    /// The verdict of a coded round, and its place in its series. `None` with slots.
+    pub decoding: Option<Decoding>,
     /// What the servers have signed, with their signatures.
     pub note: Note,
 }
@@ -337,28 +333,29 @@ impl Broadcast {
     /// slots.
     #[must_use]
     pub fn payloads(&self) -> Vec<&[u8]> {
-        // A broadcast has no field for its layout, but only one of the two forms matches the signed tree.
-        let exact: Vec<_> = self.messages.iter().map(|message| &message.bytes[..]).collect();
-        if Tree::of(exact.iter().copied()) == self.note.checkpoint.tree {
-            return exact;
-        }
-        self.messages.iter().map(Message::trimmed).collect()
+        let is_coded = self.decoding.is_some();
+        self.messages
+            .iter()
+            .map(|message| if is_coded { &message.bytes } else { message.trimmed() })
+            .collect()
     }
 
     #[expect(clippy::result_large_err, reason = "it is an item of the stream")]
-    fn confirmed(delivered: Delivered) -> Result<(Self, Option<Decoding>), Doubt> {
-        match Self::of(delivered) {
-            (broadcast, decoding) if broadcast.confirmed => Ok((broadcast, decoding)),
-            (broadcast, decoding) => Err(Doubt::Unconfirmed { broadcast: Box::new(broadcast), decoding }),
+    fn confirmed(delivered: Delivered) -> Result<Self, Doubt> {
+        let broadcast = Self::of(delivered);
+        if broadcast.confirmed {
+            Ok(broadcast)
+        } else {
+            Err(Doubt::Unconfirmed { broadcast: Box::new(broadcast) })
         }
     }
 
-    fn of(Delivered { record, digest, confirmed, note, params }: Delivered) -> (Self, Option<Decoding>) {
+    fn of(Delivered { record, digest, confirmed, note, params }: Delivered) -> Self {
         // The node and the archives pass on only records that fit the parameters.
         let contents = Contents::of(&params, &record).unwrap_or_default();
         let message =
             |it: &broadcast::Delivered<'_>| Message { slot: it.position, bytes: it.payload.to_vec() };
-        let broadcast = Self {
+        Self {
             log: record.log,
             round: record.round,
             digest,
@@ -368,14 +365,15 @@ impl Broadcast {
             servers: record.servers.clone(),
             messages: contents.messages.iter().map(message).collect(),
             garbled: contents.garbled,
+            decoding: contents.status,
             note: *note,
-        };
-        (broadcast, contents.status)
+        }
     }
 }
 
 /// A gap in a reader's stream, or data that failed verification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum Doubt {
     /// Neither a node nor an archive supplied some records, so the next broadcast does not follow the previous one.
     /// Some of the rounds in between may have been abandoned.
@@ -423,8 +421,6 @@ pub enum Doubt {
     Unconfirmed {
         /// What the record claims. Do not act on it.
         broadcast: Box<Broadcast>,
-        /// Its verdict, in a coded instance.
-        decoding: Option<Decoding>,
     },
     /// The application read too slowly, so items were dropped.
     #[error("{lost} broadcasts were dropped: the application reads them too slowly")]

@@ -26,6 +26,7 @@ use crate::warning::{Status, Warn, Warning};
 
 /// Why a publisher or a reader could not start. Nothing is left running.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum ConnectError {
     /// A setting is invalid or missing.
     #[error(transparent)]
@@ -76,6 +77,7 @@ fn timeout_text(instance: &str, after: &Duration, answered: bool) -> String {
 /// The node did not stop cleanly.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the node exited with code {code}: {reason}")]
+#[non_exhaustive]
 pub struct Ended {
     /// The exit code that a standalone node would have returned.
     pub code: ExitCode,

@@ -253,13 +253,14 @@ async fn a_coded_instance_delivers_exact_bytes() {
         let delivery =
             tokio::time::timeout(PATIENCE, one.send(sent).await.unwrap().delivery()).await.unwrap();
         assert_eq!((delivery.outcome, delivery.participants), (Outcome::Landed, Some(2)));
-        let (broadcast, decoding) = loop {
-            let item = tokio::time::timeout(PATIENCE, reader.next_with_decoding()).await.unwrap();
-            let (broadcast, decoding) = item.unwrap().unwrap();
+        let broadcast = loop {
+            let item = tokio::time::timeout(PATIENCE, reader.next()).await.unwrap();
+            let broadcast = item.unwrap().unwrap();
             if broadcast.confirmed && Some(broadcast.round) == delivery.round {
-                break (broadcast, decoding.unwrap());
+                break broadcast;
             }
         };
+        let decoding = broadcast.decoding.unwrap();
         assert_eq!((decoding.verdict, decoding.is_repeat), (Verdict::Delivered, false));
         assert_eq!(broadcast.messages[0].bytes, sent);
         assert_eq!(broadcast.payloads(), [sent]);

@@ -27,7 +27,6 @@ pub(crate) fn connect(error: ConnectError) -> PyErr {
     let text = error.to_string();
     match error {
         ConnectError::Config(mistakes) => config(mistakes),
-        ConnectError::Ground(_) => StartupError::new_err(text),
         ConnectError::ConnectTimeout { answered, .. } => {
             let text = text.trim_start_matches("ConnectTimeout: ").to_owned();
             ConnectTimeoutError::new_err((text, answered))
@@ -36,6 +35,7 @@ pub(crate) fn connect(error: ConnectError) -> PyErr {
             RefusedError::new_err((text, peer.to_string(), reason.name()))
         }
         ConnectError::Ended(ended) => stopped(ended),
+        _ => StartupError::new_err(text),
     }
 }
 
@@ -45,9 +45,9 @@ pub(crate) fn send(error: SendError) -> PyErr {
         SendError::TooLong { bytes, payload_bytes } => {
             MessageTooLongError::new_err((text, bytes, payload_bytes))
         }
-        SendError::EndsInZero | SendError::NoDescriptor => exceptions::SendError::new_err(text),
         SendError::QueueFull { queue_max } => QueueFullError::new_err((text, queue_max)),
         SendError::Closed => ClosedError::new_err(text),
+        _ => exceptions::SendError::new_err(text),
     }
 }
 

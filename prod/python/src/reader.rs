@@ -2,7 +2,7 @@
 
 use pyo3::prelude::*;
 use tokio::sync::{mpsc, oneshot};
-use zipnet::{Broadcast, Decoding, Doubt, Ended, Round, Status};
+use zipnet::{Broadcast, Doubt, Ended, Round, Status};
 
 use crate::config::{Config, position};
 use crate::errors;
@@ -11,7 +11,7 @@ use crate::runtime::awaitable;
 use crate::values::ToPython;
 use crate::warnings::Warnings;
 
-type Item = Result<(Broadcast, Option<Decoding>), Doubt>;
+type Item = Result<Broadcast, Doubt>;
 
 enum Request {
     Status(oneshot::Sender<Option<Status>>),
@@ -118,7 +118,7 @@ async fn forward(reader: &mut zipnet::Reader, items: Option<&Sender<Item>>) {
     let Some(items) = items else { return std::future::pending().await };
     loop {
         items.drained().await;
-        let Some(item) = reader.next_with_decoding().await else { return };
+        let Some(item) = reader.next().await else { return };
         items.push(item);
     }
 }

@@ -62,7 +62,7 @@ impl Value for Delivery {
     }
 }
 
-impl Value for Result<(Broadcast, Option<Decoding>), Doubt> {
+impl Value for Result<Broadcast, Doubt> {
     fn to_python<'py>(&self, py: Python<'py>) -> Object<'py> {
         match self {
             Ok(broadcast) => broadcast.to_python(py),
@@ -78,22 +78,21 @@ impl Value for Decoding {
     }
 }
 
-impl Value for (Broadcast, Option<Decoding>) {
+impl Value for Broadcast {
     fn to_python<'py>(&self, py: Python<'py>) -> Object<'py> {
-        let (broadcast, decoding) = self;
-        let messages = broadcast.messages.iter().zip(broadcast.payloads());
+        let messages = self.messages.iter().zip(self.payloads());
         let messages = messages.map(|(it, data)| new(py, "Message", (it.slot, data, &it.bytes)));
         let fields = (
-            broadcast.log.to_string(),
-            broadcast.round.0,
-            broadcast.digest.to_string(),
-            broadcast.previous.to_string(),
-            broadcast.confirmed,
-            broadcast.participants,
-            peers(py, &broadcast.servers)?,
+            self.log.to_string(),
+            self.round.0,
+            self.digest.to_string(),
+            self.previous.to_string(),
+            self.confirmed,
+            self.participants,
+            peers(py, &self.servers)?,
             PyTuple::new(py, messages.collect::<PyResult<Vec<_>>>()?)?,
-            broadcast.garbled,
-            decoding.map(ToPython),
+            self.garbled,
+            self.decoding.map(ToPython),
         );
         new(py, "Broadcast", fields)
     }
@@ -111,10 +110,9 @@ impl Value for Doubt {
                 new(py, "Contradicted", (text, log, round.0, seen, other, peers(py, servers)?))
             }
             Self::Refused { reason, from } => new(py, "Refused", (text, reason.name(), from.to_string())),
-            Self::Unconfirmed { broadcast, decoding } => {
-                new(py, "Unconfirmed", (text, ((**broadcast).clone(), *decoding).to_python(py)?))
-            }
+            Self::Unconfirmed { broadcast } => new(py, "Unconfirmed", (text, broadcast.to_python(py)?)),
             Self::Behind { lost } => new(py, "Behind", (text, lost)),
+            _ => new(py, "Doubt", (text,)),
         }
     }
 }

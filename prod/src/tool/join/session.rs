@@ -8,7 +8,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
-use zipnet::{Config, Publisher, Reader, Receipt, SendError, Settled, Status, Warning};
+use zipnet::{Config, Publisher, Reader, Receipt, SendError, Status, Warning};
 use zipnet_process::terminal;
 use zipnet_transport::system::wall_clock;
 
@@ -87,7 +87,7 @@ async fn take_part(
                     let sent = send(&publisher, board, &draft, consent, within).await;
                     let notice = sent.map(|(id, receipt, notice)| {
                         withdrawers.insert(id, receipt.withdrawer());
-                        deliveries.push(async move { (id, receipt.settled().await) });
+                        deliveries.push(async move { (id, receipt.await) });
                         notice
                     });
                     // The page may have been closed meanwhile.
@@ -99,9 +99,9 @@ async fn take_part(
                     }
                 }
             },
-            Some((id, Settled { delivery, by_suspension, .. })) = deliveries.next() => {
+            Some((id, delivery)) = deliveries.next() => {
                 let withdrawal = withdrawers.remove(&id).is_none().then_some(Interruption::Withdrawal);
-                let interruption = by_suspension.then_some(Interruption::Suspension).or(withdrawal);
+                let interruption = delivery.by_suspension.then_some(Interruption::Suspension).or(withdrawal);
                 let place = delivery.round.zip(delivery.participants);
                 board.lock().outbox.deliver(now(), id, delivery.outcome, place, interruption);
             }
@@ -141,7 +141,7 @@ async fn send(
             SendError::EndsInZero => Refusal::Empty,
             SendError::QueueFull { .. } => Refusal::TooMany,
             SendError::NoDescriptor => unreachable!("a member has a descriptor"),
-            SendError::Closed => Refusal::Stopping,
+            _ => Refusal::Stopping,
         })?;
     let notice = reviewed.notice.clone();
     Ok((board.lock().outbox.queue(reviewed), receipt, notice))

@@ -175,13 +175,11 @@ async fn follow(
     let mut series = OpenSeries::default();
     while count.is_none_or(|count| tally.printed() < count) {
         let item = tokio::select! {
-            item = reader.next_with_decoding() => item,
+            item = reader.next() => item,
             reason = bookmark.keep_saving() => return Err(reason),
         };
         let item = match (item, count) {
-            (Some(Err(Doubt::Unconfirmed { broadcast, decoding })), _) if shows_provisional => {
-                Ok((*broadcast, decoding))
-            }
+            (Some(Err(Doubt::Unconfirmed { broadcast })), _) if shows_provisional => Ok(*broadcast),
             (Some(item), _) => item,
             (None, _) if !is_offline => bail!("the reader stopped unexpectedly"),
             (None, _) if reader.is_behind() => {
@@ -197,14 +195,14 @@ async fn follow(
             (None, None) => break,
         };
         let received = shows_time.then(SystemTime::now);
-        let decoding = item.as_ref().ok().and_then(|(_, decoding)| *decoding);
-        let item = item.map(|(broadcast, _)| broadcast);
-        let is_skipped = item.as_ref().is_ok_and(|broadcast| filter.skips(broadcast, decoding));
+        let is_skipped = item.as_ref().is_ok_and(|broadcast| filter.skips(broadcast));
         let is_new = tally.take(&item);
         tally.skipped += u64::from(is_new && is_skipped);
         match item {
             Ok(broadcast) => {
-                if let Some(last) = decoding.and_then(|decoding| series.ended_early(&broadcast, decoding)) {
+                if let Some(last) =
+                    broadcast.decoding.and_then(|decoding| series.ended_early(&broadcast, decoding))
+                {
                     terminal::to_stderr(&format!(
                         "note: the series ended early after {last}; its remaining messages are lost"
                     ));
@@ -217,8 +215,7 @@ async fn follow(
                         .path_context("failed to write messages to", folder)?;
                 }
                 let position = broadcast.confirmed.then(|| broadcast.position());
-                let text =
-                    if is_skipped { String::new() } else { style.render_at(&broadcast, decoding, received) };
+                let text = if is_skipped { String::new() } else { style.render_at(&broadcast, received) };
                 bookmark.print(text, position).await?;
             }
             Err(doubt) => {
@@ -382,6 +379,7 @@ mod tests {
             servers: vec![PeerId([4; 32])],
             messages: said.iter().enumerate().map(message).collect(),
             garbled: 1,
+            decoding: None,
             note: Note { checkpoint, signatures: Vec::new() },
         }
     }
@@ -418,7 +416,7 @@ mod tests {
             b"\xff\x00\xfe",
         ];
         assert_eq!(
-            Style::Human.render(&broadcast(7, &said), None),
+            Style::Human.render(&broadcast(7, &said)),
             "r7  3 participants  confirmed\n    hello\n    sch\u{f6}n\n    \"\\u{1b}[2Jgone\"\n    \
              \"two\\nlines\"\n    \"\\u{202e}evil\"\n    0xff00fe\n    (1 garbled)\n"
         );
@@ -426,7 +424,7 @@ mod tests {
 
     #[test]
     fn scripts_get_one_object_for_each_record() {
-        let line = Style::Json.render(&broadcast(7, &[b"hello", b"\x1b"]), None);
+        let line = Style::Json.render(&broadcast(7, &[b"hello", b"\x1b"]));
         assert_eq!(line.matches('\n').count(), 1);
         let value: Value = serde_json::from_str(&line).unwrap();
         let names: Vec<_> = value.as_object().unwrap().keys().map(String::as_str).collect();
@@ -459,15 +457,15 @@ mod tests {
         let messages = (0..).zip(said).map(|(slot, said)| Message { slot, bytes: said.to_vec() }).collect();
         let padded = broadcast(7, &[b"hello", b""]);
         assert_eq!(padded.payloads(), [&b"hello"[..], b""]);
-        let coded = Broadcast { messages, garbled: 0, ..broadcast(7, &said) };
+        let decoding = Decoding { verdict: Verdict::Delivered, is_repeat: true, continues: false };
+        let coded = Broadcast { messages, garbled: 0, decoding: Some(decoding), ..broadcast(7, &said) };
         assert_eq!(Vec::from_iter(coded.proofs().unwrap().into_iter().map(|proof| proof.message)), said);
 
-        let decoding = Decoding { verdict: Verdict::Delivered, is_repeat: true, continues: false };
         assert_eq!(
-            Style::Human.render(&coded, Some(decoding)),
+            Style::Human.render(&coded),
             "r7  3 participants  confirmed  repeat\n    hello\n    \"hello\\u{0}\"\n    \"\"\n    0xff00\n"
         );
-        let value = record(&coded, Some(decoding));
+        let value = record(&coded);
         assert_eq!(
             value["slots"],
             json!([
@@ -489,7 +487,7 @@ mod tests {
     fn only_a_confirmed_round_with_nothing_to_report_is_skipped() {
         let empty = |round| Broadcast { garbled: 0, ..broadcast(round, &[]) };
         let coded = |verdict, is_repeat, continues| Some(Decoding { verdict, is_repeat, continues });
-        assert!(!Filter::new(false).skips(&empty(1), None));
+        assert!(!Filter::new(false).skips(&empty(1)));
         let mut filter = Filter::new(true);
         for (broadcast, decoding, is_skipped) in [
             (empty(1), None, true),
@@ -509,7 +507,8 @@ mod tests {
             (empty(11), None, true),
             (Broadcast { log: LogId([9; 32]), ..empty(1) }, None, true),
         ] {
-            assert_eq!(filter.skips(&broadcast, decoding), is_skipped, "{broadcast:?} {decoding:?}");
+            let broadcast = Broadcast { decoding, ..broadcast };
+            assert_eq!(filter.skips(&broadcast), is_skipped, "{broadcast:?}");
         }
     }
 
@@ -518,22 +517,22 @@ mod tests {
         let at = Some(SystemTime::UNIX_EPOCH + Duration::from_millis(1_800_000_000_900));
         let hello = Broadcast { garbled: 0, ..broadcast(7, &[b"hello"]) };
         assert_eq!(
-            Style::Human.render_at(&hello, None, at),
+            Style::Human.render_at(&hello, at),
             "2027-01-15T08:00:00Z  r7  3 participants  confirmed\n    hello\n"
         );
-        let mut expected = record(&hello, None);
+        let mut expected = record(&hello);
         expected["received"] = "2027-01-15T08:00:00Z".into();
-        assert_eq!(Style::Json.render_at(&hello, None, at), format!("{expected}\n"));
+        assert_eq!(Style::Json.render_at(&hello, at), format!("{expected}\n"));
 
         let wide =
             Broadcast { confirmed: false, participants: 250_000, garbled: 0, ..broadcast(99_000_000, &[]) };
         let decoding = Some(Decoding { verdict: Verdict::Unreadable, is_repeat: true, continues: true });
         assert_eq!(
-            Style::Human.render_at(&wide, decoding, at),
+            Style::Human.render_at(&Broadcast { decoding, ..wide }, at),
             "2027-01-15T08:00:00Z  r99000000  250000 participants  provisional\n  repeat  unreadable  continues\n"
         );
         let wrong_clock = Some(SystemTime::UNIX_EPOCH - Duration::from_secs(1));
-        assert!(Style::Human.render_at(&hello, None, wrong_clock).starts_with("1970-01-01T00:00:00Z"));
+        assert!(Style::Human.render_at(&hello, wrong_clock).starts_with("1970-01-01T00:00:00Z"));
         assert!(command().try_get_matches_from(["tail", "--time", "--offline"]).is_err());
     }
 

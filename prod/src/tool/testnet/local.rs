@@ -241,11 +241,11 @@ async fn watch(
                     terminal::to_stdout_async(format!("{name:<14}{}\n", terminal::one_line(text))).await;
                 }
             }
-            item = reader.next_with_decoding() => match item {
+            item = reader.next() => match item {
                 None => bail!("the reader stopped unexpectedly"),
                 Some(Err(Doubt::Unconfirmed { .. })) => {}
                 Some(Err(doubt)) => return Err(doubt.into()),
-                Some(Ok((broadcast, decoding))) => {
+                Some(Ok(broadcast)) => {
                     let is_empty = broadcast.messages.is_empty() && broadcast.garbled == 0;
                     if !expects_message || !is_empty {
                         first_round = first_round.or(Some(broadcast.round));
@@ -254,7 +254,7 @@ async fn watch(
                         continue;
                     }
                     if !(has_page && is_empty) {
-                        terminal::raw_to_stdout_async(Style::Human.render(&broadcast, decoding)).await;
+                        terminal::raw_to_stdout_async(Style::Human.render(&broadcast)).await;
                     }
                     seen += 1;
                     if rounds.is_some_and(|rounds| seen >= rounds) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zipnet::{Broadcast, Decoding, LogId, Round};
+use zipnet::{Broadcast, LogId, Round};
 
 use super::style::remarks;
 
@@ -21,7 +21,7 @@ impl Filter {
     ///
     /// A provisional record is always printed, because a forged empty one could hide messages. So is the confirmed
     /// record that follows it, which may withdraw forged messages.
-    pub(super) fn skips(&mut self, broadcast: &Broadcast, decoding: Option<Decoding>) -> bool {
+    pub(super) fn skips(&mut self, broadcast: &Broadcast) -> bool {
         if !self.skips_empty {
             return false;
         }
@@ -32,7 +32,7 @@ impl Filter {
         }
         broadcast.messages.is_empty()
             && broadcast.garbled == 0
-            && decoding.is_none_or(|decoding| remarks(decoding).is_empty())
+            && broadcast.decoding.is_none_or(|decoding| remarks(decoding).is_empty())
             && self.provisional.get(&broadcast.log).is_none_or(|highest| *highest < broadcast.round)
     }
 }

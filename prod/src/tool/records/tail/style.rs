@@ -22,22 +22,17 @@ pub(crate) enum Style {
 
 impl Style {
     /// Renders a round, including the final newline.
-    pub(crate) fn render(self, broadcast: &Broadcast, decoding: Option<Decoding>) -> String {
-        self.render_at(broadcast, decoding, None)
+    pub(crate) fn render(self, broadcast: &Broadcast) -> String {
+        self.render_at(broadcast, None)
     }
 
     /// Like [`Self::render`], with the time at which the round was read.
-    pub(super) fn render_at(
-        self,
-        broadcast: &Broadcast,
-        decoding: Option<Decoding>,
-        received: Option<SystemTime>,
-    ) -> String {
+    pub(super) fn render_at(self, broadcast: &Broadcast, received: Option<SystemTime>) -> String {
         let received = received.map(timestamp);
         match self {
-            Self::Human => human(broadcast, decoding, received),
+            Self::Human => human(broadcast, received),
             Self::Json => {
-                let mut record = record(broadcast, decoding);
+                let mut record = record(broadcast);
                 if let Some(received) = received {
                     record["received"] = received.into();
                 }
@@ -51,16 +46,17 @@ fn timestamp(time: SystemTime) -> String {
     humantime::format_rfc3339_seconds(time.clamp(UNIX_EPOCH, UNIX_EPOCH + LATEST)).to_string()
 }
 
-fn human(broadcast: &Broadcast, decoding: Option<Decoding>, received: Option<String>) -> String {
+fn human(broadcast: &Broadcast, received: Option<String>) -> String {
     let standing = if broadcast.confirmed { "confirmed" } else { "provisional" };
-    let remarks = decoding.map(remarks).unwrap_or_default();
+    let remarks = broadcast.decoding.map(remarks).unwrap_or_default();
     let time = received.map(|time| time + "  ").unwrap_or_default();
     let first = format!("{time}{}  {} participants  {standing}", broadcast.round, broadcast.participants);
     // On a line of their own, remarks are indented less than a message, so an author cannot forge them.
     let is_wrapped = !time.is_empty() && !remarks.is_empty() && first.len() + remarks.len() > COLUMNS;
     let mut text = format!("{first}{}{remarks}\n", if is_wrapped { "\n" } else { "" });
     for message in &broadcast.messages {
-        text += &message::indented(if decoding.is_some() { &message.bytes } else { message.trimmed() });
+        text +=
+            &message::indented(if broadcast.decoding.is_some() { &message.bytes } else { message.trimmed() });
     }
     if broadcast.garbled > 0 {
         writeln!(text, "    ({} garbled)", broadcast.garbled).expect("writing to a string does not fail");
@@ -75,8 +71,8 @@ pub(super) fn remarks(Decoding { verdict, is_repeat, continues }: Decoding) -> S
     remarks.iter().filter(|(applies, _)| *applies).flat_map(|(_, remark)| ["  ", remark]).collect()
 }
 
-pub(super) fn record(broadcast: &Broadcast, decoding: Option<Decoding>) -> Value {
-    let form = if decoding.is_some() { message::exact } else { message::slot };
+pub(super) fn record(broadcast: &Broadcast) -> Value {
+    let form = if broadcast.decoding.is_some() { message::exact } else { message::slot };
     let slot = |message: &Message| form(message.slot, &message.bytes);
     let servers: Vec<_> = broadcast.servers.iter().map(ToString::to_string).collect();
     let slots: Vec<_> = broadcast.messages.iter().map(slot).collect();
@@ -92,7 +88,7 @@ pub(super) fn record(broadcast: &Broadcast, decoding: Option<Decoding>) -> Value
         "collisions": broadcast.garbled,
         "checkpoint": broadcast.note.to_string(),
     });
-    if let Some(Decoding { verdict, is_repeat, continues }) = decoding {
+    if let Some(Decoding { verdict, is_repeat, continues }) = broadcast.decoding {
         record["verdict"] = verdict.name().into();
         record["repeat"] = is_repeat.into();
         record["continues"] = continues.into();
