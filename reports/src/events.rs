@@ -110,7 +110,7 @@ impl<'a> Event<'a> {
     }
 
     /// What the event contributes to names and timelines, if anything.
-    pub fn milestone(&self) -> Option<Milestone> {
+    pub(crate) fn milestone(&self) -> Option<Milestone> {
         (self.kind == "effect").then(|| Milestone::of(self.detail))?
     }
 

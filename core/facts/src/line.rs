@@ -76,7 +76,7 @@ mod target {
 
 /// The identifier that `role=` of the `zipnet up` line abbreviates: equal for all nodes of a role.
 #[must_use]
-pub fn role_tag(role: Role) -> UniqueId {
+pub(crate) fn role_tag(role: Role) -> UniqueId {
     UniqueId::from_text(match role {
         Role::Server => "zipnet.server",
         Role::Aggregator => "zipnet.aggregator",

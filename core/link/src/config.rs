@@ -58,7 +58,8 @@ pub use self::attesting::{GateFiles, Wanted};
 pub use self::derivation::{Derivation, Derivations};
 pub use self::files::{content_key, read_files, secret_of_file};
 pub use self::mistake::{ConfigError, Warning};
-pub use self::parameters::{PARAMETER_VARIABLES, parameter_differences, parameter_settings, read_parameters};
+pub(crate) use self::parameters::parameter_differences;
+pub use self::parameters::{PARAMETER_VARIABLES, parameter_settings, read_parameters};
 pub use self::peer_list::{
     ClientList, PENDING_PREFIX, READER_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers,
     parse_client_list, parse_peer_line, parse_peer_list,

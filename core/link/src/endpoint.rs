@@ -462,7 +462,7 @@ impl<H: Host> Endpoint<H> {
     }
 
     /// Carries out the machine's pending effects, and those that follow from them.
-    pub fn run_effects(&mut self, driver: &mut dyn Driver<H>) {
+    pub(crate) fn run_effects(&mut self, driver: &mut dyn Driver<H>) {
         let mut done = VecDeque::new();
         let mut last_forms = LastForms::default();
         loop {

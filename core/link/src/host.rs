@@ -13,7 +13,7 @@ use crate::connection::transport::Link;
 use crate::event::Event;
 
 /// The machine counts as suspended if [`Host::now`] gains this much on [`Host::awake`] between two inputs.
-pub const SUSPENSION_MIN: Duration = Duration::from_secs(1);
+pub(crate) const SUSPENSION_MIN: Duration = Duration::from_secs(1);
 /// It also counts as suspended if a wake-up is later than this by any clock, which load does not explain.
 pub const LATENESS_MAX: Duration = Duration::from_secs(10);
 

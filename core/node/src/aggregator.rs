@@ -69,7 +69,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
         None => None,
     };
     let mut driver = AggregatorDriver {
-        runner: Runner::with_params(Aggregator::new(settings, host.checks.clone()), startup.own.params),
+        runner: Runner::new(Aggregator::new(settings, host.checks.clone()), startup.own.params),
         pins: part.pins.clone(),
         saved,
         mailbox,

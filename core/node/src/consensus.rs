@@ -412,7 +412,7 @@ impl<W: World, M: Machine, T: Transport> Consensus<W, M, T> {
     ///
     /// # Errors
     /// If the change is refused or interrupted. Voters cannot be removed this way.
-    pub async fn remove_learners(&self, ids: BTreeSet<RaftId>) -> Result<u64, ChangeError> {
+    pub(crate) async fn remove_learners(&self, ids: BTreeSet<RaftId>) -> Result<u64, ChangeError> {
         self.change(ChangeMembers::RemoveNodes(ids.into_iter().map(NodeId).collect()), true).await
     }
 

@@ -27,7 +27,7 @@ pub const GOSSIP_VERSION: u8 = 1;
 const _: () = assert!(zipnet_facts::formats::GOSSIP.version == GOSSIP_VERSION as u32);
 
 /// The longest datagram that this node sends. QUIC guarantees packets of 1,200 bytes, including its own headers.
-pub const SENT_BYTES_MAX: usize = 1100;
+pub(crate) const SENT_BYTES_MAX: usize = 1100;
 
 /// foca has one size limit for both directions. To keep sent datagrams below it, each begins with this padding, which
 /// is removed before sending.

@@ -51,7 +51,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
     };
     host.follow(Step::Relay(&settings));
     let mut driver = RelayDriver {
-        runner: Runner::with_params(Relay::new(settings, host.checks.clone()), startup.own.params),
+        runner: Runner::new(Relay::new(settings, host.checks.clone()), startup.own.params),
         aggregators,
         serves: true,
         quotes: Forwarding::default(),

@@ -447,12 +447,6 @@ impl<C: Checks> Aggregator<C> {
         self.servers.iter().filter_map(|(peer, server)| Some((*peer, server.refused?)))
     }
 
-    /// How many clients are linked.
-    #[must_use]
-    pub fn linked_clients(&self) -> usize {
-        self.clients.len()
-    }
-
     /// The trusted servers to store, for the next process's [`Config::believed`].
     #[must_use]
     pub fn believed(&self) -> TrustedServers {

@@ -322,14 +322,14 @@ const SIGNATURES: &str = "the signatures of a record";
 /// How many consecutive probes must fail before a server testifies that another is dead.
 pub const PROBES_MIN: u32 = 3;
 /// The maximum backoff, in rounds, for which a leader omits a server that has delayed rounds.
-pub const SILENCE_MAX: u64 = 8;
+pub(crate) const SILENCE_MAX: u64 = 8;
 /// A round's step counts as late after this long, or after half the round deadline if that is shorter. If a round is
 /// abandoned sooner, as for a roster change, the status blames no server.
 pub const LATE: Duration = Duration::from_secs(3);
 
 /// How long a server must stay unlinked after another server has reported it dead. The delay prevents a dishonest
 /// server from retiring an honest one by repeating the report until that one restarts.
-pub const REPORTED_DEAD_MIN: Duration = Duration::from_secs(600);
+pub(crate) const REPORTED_DEAD_MIN: Duration = Duration::from_secs(600);
 
 /// How many of its own record signatures a server remembers.
 const RECORDS_SIGNED: usize = committee::RECORDS_KEPT;

@@ -7,7 +7,7 @@ use super::home::Home;
 use crate::support::run;
 
 /// The ways of saving a text that must not change its meaning.
-pub(super) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
+pub(crate) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
     |text| text.replace('\n', "\r\n").into(),
     |text| text.replace('\n', "\r").into(),
     |text| format!("\n{}\n", text.replace('\n', "\n\n")).into(),

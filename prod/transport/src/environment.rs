@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     fn pairs(text: &str) -> Vec<(String, String)> {
-        read(text.as_ref()).unwrap().into_iter().map(|set| (set.name, set.value)).collect()
+        read(text).unwrap().into_iter().map(|set| (set.name, set.value)).collect()
     }
 
     /// The expected values are those that systemd reads from the same lines.
@@ -319,7 +319,7 @@ mod tests {
             (format!("ZIPNET_LISTEN=a ZIPNET_SECRET={secret}\n"), format!("line 1, ZIPNET_LISTEN: {TWO}")),
             (format!("\nZIPNET_SECRET={secret}\u{200b}\n"), format!("line 2, ZIPNET_SECRET: {HIDDEN}")),
         ] {
-            let mistakes = read(text.as_ref()).expect_err(&text);
+            let mistakes = read(&text).expect_err(&text);
             assert_eq!(mistakes.iter().map(ToString::to_string).collect::<Vec<_>>(), [said], "{text}");
         }
         assert_eq!(read("one\ntwo\nA=b").expect_err("two lines").len(), 2);

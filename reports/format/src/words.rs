@@ -42,13 +42,6 @@ pub fn shortened(text: &str, letters: usize) -> String {
     text.char_indices().nth(letters).map_or_else(|| printable(text), |(end, _)| printable(&text[..end]) + "…")
 }
 
-/// [`shortened`], without cutting a word in two.
-#[must_use]
-pub fn shortened_at_word(text: &str, letters: usize) -> String {
-    let end = text.char_indices().nth(letters).and_then(|(end, _)| text[..end].rfind(' '));
-    end.map_or_else(|| shortened(text, letters), |end| printable(&text[..end]) + " …")
-}
-
 /// Replaces peer ids with node names. `name` is called with each word, or with the first ten digits of a full peer id.
 #[must_use]
 pub fn with_names<'n>(text: &str, name: impl Fn(&str) -> Option<&'n str>) -> String {
@@ -125,7 +118,6 @@ mod tests {
     #[test]
     fn text_is_cut_between_letters_and_commands_nothing() {
         assert_eq!(shortened("äöü", 3), "äöü");
-        assert_eq!([4, 5].map(|letters| shortened_at_word("ä ööö", letters)), ["ä …", "ä ööö"]);
         assert_eq!(shortened("ä\x1b\u{9b}\n\u{202e}öü", 6), format!("ä{}ö…", "\u{fffd}".repeat(4)));
     }
 }

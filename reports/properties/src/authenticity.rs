@@ -266,7 +266,8 @@ impl Property for Authenticity {
                 self.hellos.entry((subject.node, peer)).or_default().receive(now, is_forged);
             }
             Seen::Fact(Fact::Linked { peer, role: Role::Server }) if subject.role == Role::Server => {
-                if !self.hellos.entry((subject.node, *peer)).or_default().link(now) && !subject.is_byzantine {
+                let is_explained = self.hellos.entry((subject.node, *peer)).or_default().link(now);
+                if !is_explained && !subject.is_byzantine {
                     return Err(format!(
                         "{} has linked with {}, whose proof of the committee secret is forged",
                         subject.name,

@@ -121,7 +121,7 @@ fn waits(step: &Step, is_followed: bool) -> Vec<Mistake> {
 impl Mutant {
     /// The scenario with this mistake. It may be invalid, as when a check refers to a step that now comes later.
     #[must_use]
-    pub fn applied_to(&self, scenario: &Scenario) -> Scenario {
+    pub(crate) fn applied_to(&self, scenario: &Scenario) -> Scenario {
         let mut mutated = scenario.clone();
         mutated.mistake = Some(format!("step {}: {}", scenario.steps[self.step].id, self.describe(scenario)));
 

@@ -27,7 +27,7 @@ pub enum Which {
 
 impl Which {
     /// The selectors, with the names that follow the colon.
-    pub const SELECTORS: [(Self, &'static str); 7] = [
+    pub(crate) const SELECTORS: [(Self, &'static str); 7] = [
         (Self::All, "all"),
         (Self::Any, "any"),
         (Self::Each, "each"),

@@ -206,7 +206,7 @@ impl Deployment {
     }
 
     /// The numbers of the servers that start at the beginning or, if none does, of those that its first round waits for.
-    pub fn initial_servers(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn initial_servers(&self) -> impl Iterator<Item = u32> {
         let is_cold = !(1..=self.servers).any(|number| self.starts(Role::Server, number));
         (1..=self.servers).filter(move |number| {
             if is_cold { *number <= self.first_voters } else { self.starts(Role::Server, *number) }

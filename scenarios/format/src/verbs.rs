@@ -166,7 +166,7 @@ fn written(arguments: Vec<(&str, Option<String>)>) -> Vec<(String, String)> {
 }
 
 /// The default timeout of an `until`.
-pub const UNTIL_WITHIN: &str = "'3m'";
+pub(crate) const UNTIL_WITHIN: &str = "'3m'";
 
 /// The verbs that are valid in `do`, `until`, `check`, `always`, `eventually` and `sometimes`.
 #[must_use]

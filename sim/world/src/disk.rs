@@ -126,7 +126,7 @@ impl DiskImage {
 
     /// Whether the power is off, through either [`DiskImage::power_off`] or [`DiskImage::arm`].
     #[must_use]
-    pub fn is_off(&self) -> bool {
+    pub(crate) fn is_off(&self) -> bool {
         self.state().off
     }
 

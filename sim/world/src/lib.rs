@@ -486,7 +486,7 @@ pub struct Skew {
 impl WallClock {
     /// The current offset and drift.
     #[must_use]
-    pub fn skew(&self) -> Skew {
+    pub(crate) fn skew(&self) -> Skew {
         *lock(&self.0)
     }
 

@@ -56,7 +56,7 @@ fn certificate(der: Vec<u8>) -> Result<Certificate, &'static str> {
 ///
 /// # Errors
 /// If the CRL is malformed or has no `nextUpdate`.
-pub fn list_of_revoked(der: &[u8]) -> Result<(Date, Date), &'static str> {
+pub(crate) fn list_of_revoked(der: &[u8]) -> Result<(Date, Date), &'static str> {
     let list =
         CertificateList::<Rfc5280>::from_der(der).map_err(|_| "a malformed certificate revocation list")?;
     let dates = list.tbs_cert_list;

@@ -136,7 +136,7 @@ impl<'a> Quote<'a> {
 
     /// The security versions of the TDX module and its loader when the guest was started.
     #[must_use]
-    pub fn tee_tcb_svn(&self) -> [u8; 16] {
+    pub(crate) fn tee_tcb_svn(&self) -> [u8; 16] {
         array(self.body, 0)
     }
 

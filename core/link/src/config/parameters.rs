@@ -23,7 +23,7 @@ pub fn parameter_settings(params: &RoundParams) -> Vec<(&'static str, String)> {
 /// The settings in which a peer's parameters differ from this node's, with both values. The sizes of different layouts are
 /// not compared.
 #[must_use]
-pub fn parameter_differences(own: &RoundParams, peer: &RoundParams) -> String {
+pub(crate) fn parameter_differences(own: &RoundParams, peer: &RoundParams) -> String {
     let pairs = parameter_settings(own).into_iter().zip(parameter_settings(peer));
     let differences = pairs.filter(|(own, peer)| own.0 == peer.0 && own.1 != peer.1);
     let describe = |((variable, own), (_, peer))| format!("{variable} is {own} here and {peer} on the peer");

@@ -43,7 +43,7 @@ impl Heard {
     }
 
     /// Removes the evidence, which is too large to keep with the hello.
-    pub const fn take_evidence(&mut self) -> Option<Vec<u8>> {
+    pub(crate) const fn take_evidence(&mut self) -> Option<Vec<u8>> {
         self.0.attestation.take()
     }
 }

@@ -26,7 +26,7 @@ impl Credential {
 
     /// The key, if it has signed for this connection and this reader.
     #[must_use]
-    pub fn proven_key(&self, exporter: &[u8; 32], reader: &PeerId) -> Option<PeerId> {
+    pub(crate) fn proven_key(&self, exporter: &[u8; 32], reader: &PeerId) -> Option<PeerId> {
         verify(&self.key, &digest(exporter, reader), &self.signature).then_some(self.key)
     }
 }

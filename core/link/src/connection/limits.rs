@@ -20,13 +20,13 @@ pub use crate::connection::transport::Origin;
 /// The limit on inbound connections.
 pub const CONNECTIONS_MAX: usize = 16_384;
 /// The share reserved for committee members.
-pub const MEMBERS_KEPT: usize = 512;
+pub(crate) const MEMBERS_KEPT: usize = 512;
 /// The limit on servers that have proven the committee secret but are in no log.
-pub const NEWCOMERS_MAX: usize = 256;
+pub(crate) const NEWCOMERS_MAX: usize = 256;
 /// The limit on pending handshakes.
-pub const DOOR_MAX: usize = 1_024;
+pub(crate) const DOOR_MAX: usize = 1_024;
 /// The limit on clients and unregistered peers together.
-pub const OUTSIDERS_MAX: usize = CONNECTIONS_MAX - MEMBERS_KEPT - NEWCOMERS_MAX - DOOR_MAX;
+pub(crate) const OUTSIDERS_MAX: usize = CONNECTIONS_MAX - MEMBERS_KEPT - NEWCOMERS_MAX - DOOR_MAX;
 /// The default limit on unregistered peers, which include readers.
 pub const STRANGERS_MAX: u32 = 4_096;
 /// The highest configurable limit on unregistered peers. The rest is reserved for registered clients.

@@ -76,7 +76,7 @@ pub async fn run<H: Host>(
     host.follow(Step::Client(&settings));
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
     let mut driver = ClientDriver {
-        runner: Runner::with_params(Client::new(settings, host.checks().clone()), endpoint.own.params),
+        runner: Runner::new(Client::new(settings, host.checks().clone()), endpoint.own.params),
         min_participants: part.min_participants,
         send_delay: part.send_delay,
         local_pins: part.pins.clone(),

@@ -55,8 +55,7 @@ pub async fn run<H: Host>(
         from = Some(Round(round.0.saturating_add(1)));
     }
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
-    let (runner, warnings) =
-        (Runner::with_params(reader, endpoint.own.params), Warnings::new(endpoint.started));
+    let (runner, warnings) = (Runner::new(reader, endpoint.own.params), Warnings::new(endpoint.started));
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
     let mut driver = ReaderDriver {
         runner,

@@ -33,13 +33,8 @@ pub struct Runner<M> {
 }
 
 impl<M: Machine> Runner<M> {
-    /// Wraps a machine that has the default round parameters.
-    pub fn new(machine: M) -> Self {
-        Self::with_params(machine, RoundParams::DEFAULT)
-    }
-
     /// Wraps a machine that has these round parameters.
-    pub fn with_params(machine: M, params: RoundParams) -> Self {
+    pub fn new(machine: M, params: RoundParams) -> Self {
         Self { machine, outbox: Outbox::new(), rounds: OwnRounds::new(params), news: News::default() }
     }
 
@@ -143,7 +138,7 @@ mod tests {
     fn each_invariant_is_checked() {
         let params = RoundParams::DEFAULT;
         let config = Config { pins: [].into(), min_servers: None, from: None, params, resend: RESEND };
-        let mut runner = Runner::new(Reader::new(config, Strict));
+        let mut runner = Runner::new(Reader::new(config, Strict), RoundParams::DEFAULT);
         runner.step(&Offline, Input::Linked { peer: peer(9), role: Role::Server });
         assert_eq!(broken(|| runner.check(Time(0), Time(0))), "effects remain in the outbox after an event");
         while runner.next_effect(&Offline).is_some() {}

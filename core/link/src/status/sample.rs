@@ -87,7 +87,6 @@ macro_rules! accessors {
     ($($name:ident: $Part:ty { $($pattern:pat => $place:expr),+ $(,)? })+) => {
         impl<'a> Parts<'a> {$(
             pub(crate) fn $name(self) -> &'a mut $Part {
-                #[allow(unreachable_patterns, reason = "some parts exist in every role")]
                 match self.0 {
                     $($pattern => $place,)+
                     other => panic!("no {} in {other:?}", stringify!($name)),
@@ -137,17 +136,20 @@ accessors! {
         View::Relay(it) => &mut it.records,
         View::Client(it) => &mut it.records,
     }
-    common: CommonView {
-        View::Server(it) => &mut it.common,
-        View::Aggregator(it) => &mut it.common,
-        View::Relay(it) => &mut it.common,
-        View::Client(it) => &mut it.common,
-        View::Reader(it) => &mut it.common,
-    }
 }
 
 impl<'a> Parts<'a> {
-    pub(crate) fn progress(self) -> &'a mut Progress {
+    pub(crate) const fn common(self) -> &'a mut CommonView {
+        match self.0 {
+            View::Server(it) => &mut it.common,
+            View::Aggregator(it) => &mut it.common,
+            View::Relay(it) => &mut it.common,
+            View::Client(it) => &mut it.common,
+            View::Reader(it) => &mut it.common,
+        }
+    }
+
+    pub(crate) const fn progress(self) -> &'a mut Progress {
         &mut self.common().progress
     }
 }

@@ -21,11 +21,11 @@ use super::types::{
 };
 
 /// The longest command. It fits the largest vector that the protocol allows (64 MiB) and its metadata.
-pub const COMMAND_BYTES_MAX: usize = 80 << 20;
+pub(crate) const COMMAND_BYTES_MAX: usize = 80 << 20;
 /// The most entries in one request.
 pub const ENTRIES_MAX: usize = 1024;
 /// Terms and indexes stay below this, so that no sum of them overflows.
-pub const COUNTER_END: u64 = 1 << 62;
+pub(crate) const COUNTER_END: u64 = 1 << 62;
 
 const _: () = assert!((VECTOR_BYTES_MAX as usize) < COMMAND_BYTES_MAX, "a command holds a vector");
 const _: () = assert!(MEMBERS_MAX >= 2 * SERVERS_MAX, "each server may change its disk while all others do");

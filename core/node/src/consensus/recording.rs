@@ -102,7 +102,7 @@ pub fn voters(disk: &impl Disk) -> Result<Voters, OpenError> {
 ///
 /// # Errors
 /// As [`voters`].
-pub fn was_never_joined(disk: &impl Disk) -> Result<bool, OpenError> {
+pub(crate) fn was_never_joined(disk: &impl Disk) -> Result<bool, OpenError> {
     Ok(match last_voters(disk)? {
         (Voters::Pristine, _) => true,
         (Voters::Unknown, _) => false,

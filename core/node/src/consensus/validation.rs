@@ -274,7 +274,7 @@ pub fn check_numbers(request: &Request, bounds: Bounds) -> Result<(), Refusal> {
 ///
 /// # Errors
 /// If the reply carries such a vote, or a term or index that is out of bounds.
-pub fn check_reply(me: RaftId, stood: u64, reply: &Reply, bounds: Bounds) -> Result<(), Refusal> {
+pub(crate) fn check_reply(me: RaftId, stood: u64, reply: &Reply, bounds: Bounds) -> Result<(), Refusal> {
     let check = |vote: &Vote| {
         bounds.vote(vote)?;
         let mine = vote.leader_id.voted_for.0 == me;

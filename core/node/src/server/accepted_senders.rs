@@ -27,7 +27,7 @@ impl Pointers {
     /// Without an allow-list, that proof alone suffices if this server has no log and none of its bootstrap peers can
     /// be a server. A bootstrap peer whose role is not known yet counts as a server.
     #[must_use]
-    pub fn points_to(&self, server: &PeerId) -> bool {
+    pub(crate) fn points_to(&self, server: &PeerId) -> bool {
         let has_server = !self.bootstrap.is_subset(&self.no_servers);
         let anybody = !has_server && !self.has_voters;
         match &self.allowed {

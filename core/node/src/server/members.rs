@@ -9,5 +9,7 @@ pub mod reach;
 
 pub use zipnet_link::committee::members::{NoRemoval, Removal, WhyNot, may_retire, removal};
 
-pub use self::plan::{CAUGHT_UP_LAG, Membership, ServerState, majority, membership_plan};
-pub use self::reach::{cut_links, farther_reaching};
+pub(crate) use self::plan::CAUGHT_UP_LAG;
+pub use self::plan::{Membership, ServerState, majority, membership_plan};
+pub use self::reach::cut_links;
+pub(crate) use self::reach::farther_reaching;

@@ -7,11 +7,10 @@ use bytes::Bytes;
 use miniz_oxide::deflate::compress_to_vec;
 use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
-use super::{Flaw, HEADER, Link, ROUNDS_PER_FILE, file_of};
+use super::{Flaw, HEADER, ROUNDS_PER_FILE, file_of};
 use crate::checks::Checks;
 use crate::layout::params::RoundParams;
 use crate::signatures::checkpoint::Note;
-use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::SignedRecord;
 use crate::types::bitmap::index;
 use crate::types::id::{Digest, LogId, PeerId, Round};
@@ -217,20 +216,5 @@ impl File {
     pub fn to_bytes(&self) -> Vec<u8> {
         let parts = core::iter::once(HEADER.as_bytes()).chain(self.entries.iter().map(Entry::as_bytes));
         parts.collect::<Vec<_>>().concat()
-    }
-
-    /// The newest record that its whole roster has signed, with every pinned server in that roster.
-    #[must_use]
-    pub fn newest_confirmed(&self, pins: &Pins, params: &RoundParams, checks: &impl Checks) -> Option<Link> {
-        if pins.suspended || pins.servers.is_empty() {
-            return None;
-        }
-        let is_anchor =
-            |entry: &&Entry| matches!(entry.open_confirmed(&pins.servers, params, checks), Ok(Some(_)));
-        self.entries
-            .iter()
-            .rev()
-            .find(is_anchor)
-            .map(|entry| Link { round: entry.round, digest: entry.digest })
     }
 }

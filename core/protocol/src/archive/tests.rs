@@ -11,7 +11,6 @@ use crate::checks::Strict;
 use crate::crypto::key::{Identity, NodeSecret};
 use crate::layout::params::RoundParams;
 use crate::layout::slot::{message_tree, write_slot};
-use crate::signatures::descriptor::Pins;
 use crate::signatures::signed::SignedRecord;
 use crate::types::bitmap::Bitmap;
 use crate::types::id::{Digest, LogId};
@@ -130,14 +129,12 @@ fn only_a_record_confirmed_under_the_pins_is_an_anchor() {
         (entry(2, first.digest, b'a', &[1, 2]), entry(3, first.digest, b'a', &[0, 2, 3]));
     assert_eq!(forged.open(PARAMS, &Strict).unwrap_err(), Flaw::Signatures(Round(3)));
     assert!(entry(2, first.digest, b'a', &[1]).open(PARAMS, &Strict).is_err());
-    let file = file(&[first.clone(), provisional, forged]);
-    let anchor = |pins: &[u8], suspended| {
-        let pins =
-            Pins { servers: pins.iter().map(|pin| key(*pin).peer()).collect(), suspended, ..Pins::default() };
-        file.newest_confirmed(&pins, PARAMS, &Strict)
+    let is_anchor = |entry: &Entry, pins: &[u8]| {
+        let pins = Vec::from_iter(pins.iter().map(|pin| key(*pin).peer()));
+        matches!(entry.open_confirmed(&pins, PARAMS, &Strict), Ok(Some(_)))
     };
-    assert_eq!(anchor(&[1, 2], false), Some(link(&first)));
-    assert_eq!([anchor(&[1, 2, 4], false), anchor(&[], false), anchor(&[1], true)], [None; 3]);
+    assert!(is_anchor(&first, &[1, 2]));
+    assert!(!is_anchor(&first, &[1, 2, 4]) && !is_anchor(&provisional, &[1, 2]) && !is_anchor(&forged, &[2]));
 }
 
 #[test]

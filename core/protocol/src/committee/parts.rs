@@ -15,7 +15,7 @@ use crate::types::id::Round;
 use crate::wire::message::Record;
 
 /// The most bytes of commands that a server keeps for audits. A single round that exceeds this is not kept.
-pub const PART_BYTES_MAX: usize = 64 << 20;
+pub(crate) const PART_BYTES_MAX: usize = 64 << 20;
 
 /// Commands with their positions in the log.
 pub type Entries = Vec<(u64, Arc<[u8]>)>;

@@ -162,7 +162,7 @@ impl Stretch {
     /// The memory cost in KiB.
     pub const MEMORY_KIB: u32 = 64 << 10;
     /// The number of passes over the memory.
-    pub const PASSES: u32 = 3;
+    pub(crate) const PASSES: u32 = 3;
     /// The degree of parallelism.
     pub const LANES: u32 = 1;
 

@@ -34,7 +34,7 @@ pub fn seal<'a>(
 ///
 /// # Panics
 /// If the entry or the message does not fit the code. Neither comes from a peer.
-pub fn seal_coded<'a>(
+pub(crate) fn seal_coded<'a>(
     code: &Code,
     header: &Digest,
     pairs: impl IntoIterator<Item = &'a PairKey>,

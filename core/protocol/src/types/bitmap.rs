@@ -6,7 +6,7 @@ use core::fmt;
 use serde::{Deserialize, Serialize};
 
 /// The maximum length of a decoded bitmap, which is also the maximum number of clients in a log.
-pub const PLACES_MAX: u32 = 1 << 18;
+pub(crate) const PLACES_MAX: u32 = 1 << 18;
 
 /// One bit per place: place `i` is bit `i mod 8` (least significant first) of byte `i / 8`. Trailing zero bytes are not
 /// stored, so an empty set takes no space, whatever its length.

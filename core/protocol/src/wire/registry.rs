@@ -26,7 +26,7 @@ use crate::wire::message::{Bundle, ClientSet, Proof};
 pub const CLIENTS_MAX: u32 = PLACES_MAX;
 
 /// The maximum length of a [`Proof`]'s path.
-pub const PATH_MAX: usize = 18;
+pub(crate) const PATH_MAX: usize = 18;
 
 const _: () = assert!(1 << PATH_MAX >= CLIENTS_MAX, "a path reaches every client");
 
@@ -370,7 +370,7 @@ impl TryFrom<RawRegistry<Bundle>> for ClientRegistry {
 pub const REFUSED_MIN: u32 = 16;
 
 /// A server may refuse one in this many registered clients, if that is more than [`REFUSED_MIN`].
-pub const REFUSED_SHARE: u32 = 4;
+pub(crate) const REFUSED_SHARE: u32 = 4;
 
 const _: () = assert!(REFUSED_SHARE > 2, "no server keeps out half of the clients of a large registry");
 

@@ -27,7 +27,7 @@ impl Header {
 
     /// Whether both have the same log, servers, keys, clients, floor and aggregator, as all headers of a series must.
     #[must_use]
-    pub fn has_parties_of(&self, first: &Self) -> bool {
+    pub(crate) fn has_parties_of(&self, first: &Self) -> bool {
         let fixed = |it: &Self| (it.log, it.group, it.params, it.clients, it.min_participants, it.aggregator);
         fixed(self) == fixed(first) && self.servers == first.servers
     }

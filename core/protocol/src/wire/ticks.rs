@@ -59,7 +59,7 @@ impl Ticks {
 
 /// The longest time that one round covers at this period.
 #[must_use]
-pub fn span_max(period: Duration) -> Duration {
+pub(crate) fn span_max(period: Duration) -> Duration {
     SPAN_MAX.max(period)
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{ADDRESSES, Folder};
-use crate::saved::SAVINGS;
+use crate::tool::saved::SAVINGS;
 
 /// The settings that name a node itself or other nodes.
 const OWN: [&str; 8] =

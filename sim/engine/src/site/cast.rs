@@ -16,7 +16,6 @@ use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Image};
 
 use self::hardening::Hardening;
-pub use self::hardening::list_text;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::identity_of;
 

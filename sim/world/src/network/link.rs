@@ -48,7 +48,7 @@ impl SimLink {
 
     /// Installs a tap on all future connections.
     #[must_use]
-    pub fn with_tap(self, tap: Option<Arc<dyn Tap>>) -> Self {
+    pub(crate) fn with_tap(self, tap: Option<Arc<dyn Tap>>) -> Self {
         Self { tap, ..self }
     }
 

@@ -80,7 +80,7 @@ fn what_was_signed_is_what_is_read() {
     }
     // The signature covers the values, not the formatting.
     let text = full().sign(&secret()).unwrap().to_json();
-    let spelt: SignedManifest = format!("{}", text.replace("\n", "\r\n    ")).parse().unwrap();
+    let spelt: SignedManifest = text.replace("\n", "\r\n    ").parse().unwrap();
     assert!(spelt.open(&secret().public()).is_ok());
 }
 

@@ -176,7 +176,7 @@ impl Counterparts {
     }
 
     /// Resets the backoff of all missing quotes, because a new node can be asked.
-    pub fn ask_again(&mut self, now: Time) {
+    pub(crate) fn ask_again(&mut self, now: Time) {
         for known in self.known.values_mut().filter(|known| known.wants_quote()) {
             (known.attempts, known.ask_at) = (0, now);
         }

@@ -13,7 +13,7 @@ pub use crate::connection::transport::ConnectionId;
 /// How long the older of two connections with one identity has to answer.
 pub const CHALLENGE: Duration = Duration::from_secs(2);
 /// How many predecessors a process can prove to succeed.
-pub const BEFORE_MAX: usize = 64;
+pub(crate) const BEFORE_MAX: usize = 64;
 
 /// An action on a connection. The caller executes them in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

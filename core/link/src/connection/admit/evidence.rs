@@ -16,7 +16,7 @@ use super::ConnectionId;
 use crate::connection::limits::ConnectionClass;
 
 /// The capacity of the cache of verified quotes, which serves reconnecting peers.
-pub const REMEMBERED_MAX: usize = 4_096;
+pub(crate) const REMEMBERED_MAX: usize = 4_096;
 
 /// The roles that must present evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -162,7 +162,7 @@ impl Judged {
 
     /// The gate's result.
     #[must_use]
-    pub const fn clearance(&self) -> &Clearance {
+    pub(crate) const fn clearance(&self) -> &Clearance {
         &self.clearance
     }
 

@@ -34,7 +34,7 @@ pub struct Membership {
 }
 
 /// A learner has caught up when it lacks at most this many committed entries. A round has about ten.
-pub const CAUGHT_UP_LAG: u64 = 16;
+pub(crate) const CAUGHT_UP_LAG: u64 = 16;
 
 /// The next change of the Raft membership, if one is due.
 ///

@@ -14,7 +14,7 @@ use crate::consensus::Members;
 /// The reported links are not verified. A false report can only win leadership or cause an election, which any voter
 /// can do anyway.
 #[must_use]
-pub fn farther_reaching(
+pub(crate) fn farther_reaching(
     leader: PeerId,
     own: &BTreeSet<PeerId>,
     reach: &BTreeMap<PeerId, BTreeSet<PeerId>>,

@@ -610,11 +610,6 @@ impl Cast {
     }
 }
 
-/// The file of an allow-list.
-pub fn list_text(clients: &BTreeSet<PeerId>) -> String {
-    clients.iter().map(|client| format!("{client}\n")).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use zipnet_facts::variable::SEND_DELAY;
