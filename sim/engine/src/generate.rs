@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Role, Which};
 use zipnet_scenarios_format::scenario::{DeclaredLeftover, End, Fault, Place, Schema, Step};
-use zipnet_scenarios_format::words::Leftover;
+use zipnet_scenarios_format::words::{Layout, Leftover};
 use zipnet_sim_world::random::Random;
 
 use self::instance::Instance;
@@ -46,6 +46,10 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         threats = features::draw(&mut whole, random.fork("features"));
     }
     let mut whole = layout::drawn(whole, seed);
+    // The file of a deployment is read as coded, unless it overrides the layout.
+    if whole.is_as_created() && whole.main().params.layout == Layout::Slots {
+        whole.layout = Some(Layout::Slots);
+    }
     declare_leftovers(&mut whole.end);
 
     let script = Procedure::generate(Instance::new(&whole, threats), &whole, actions, random);

@@ -97,7 +97,9 @@ fn every_pair_of_features_meets() {
 #[test]
 fn a_procedure_is_a_valid_file() {
     for (procedure, text) in PROCEDURES.iter().zip(TEXTS.iter()) {
-        assert_eq!(read(text).steps.len(), procedure.steps.len());
+        let file = read(text);
+        assert_eq!(file.steps.len(), procedure.steps.len());
+        assert_eq!(file.main().params, procedure.main().params);
     }
 }
 
