@@ -45,3 +45,17 @@ fn a_node_and_the_tool_read_every_saving_of_a_file_alike() {
         fs::write(home.path(&file), text).unwrap();
     }
 }
+
+#[test]
+fn the_check_of_a_folder_names_a_secret_that_its_node_would_refuse() {
+    let home = Home::new();
+    home.init("group", "acme");
+    for (name, content, reason) in
+        [("secret", &b"zq7\xa0"[..], "not UTF-8"), ("committee-secret", b"", "empty")]
+    {
+        fs::write(home.path(&format!("group/server-1/{name}")), content).unwrap();
+        let ended = home.run("deployment check ~/group");
+        let said = Vec::from_iter(ended.assert_code(1).stdout.split_whitespace()).join(" ");
+        assert!(said.contains(&format!("cannot start with server-1/{name}: it is {reason}")), "{said}");
+    }
+}

@@ -9,6 +9,7 @@ use super::{install, offers, running};
 use crate::error::Outcome;
 use crate::tool::deployment::files::folder::{Deployment, MissingOffer};
 use crate::tool::deployment::files::install::site::Site;
+use crate::tool::deployment::files::node_folder::read_secret;
 use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
@@ -51,6 +52,17 @@ pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
     for folder in folders.iter() {
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
             report.differs(&folder.name, &format!("cannot start: {mistake}"));
+        }
+        // An installed node has its own copies, so those in the folder may be encrypted.
+        for path in
+            [SECRET_FILE, COMMITTEE_SECRET_FILE].into_iter().filter_map(|variable| folder.file(variable))
+        {
+            if let Some(Err(reason)) = read_secret(files, &path)
+                && folder.is_active()
+                && Site::find(files, folder).is_none()
+            {
+                report.differs(&folder.name, &format!("cannot start with {}: {reason}", path.display()));
+            }
         }
         if let [Some(own), Some(shared)] =
             [SECRET_FILE, COMMITTEE_SECRET_FILE].map(|variable| folder.file(variable))

@@ -1,13 +1,12 @@
 //! Reads and writes the folder of one node.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{DESCRIPTOR, INSTANCE, SECRET, SECRET_FILE};
-use zipnet_link::config::{parse_peer, read_files};
+use zipnet_link::config::{parse_peer, secret_of_file};
 
 use super::writes::{Files, Mode};
 use crate::error::{CliError, Context as _, bail};
@@ -141,10 +140,13 @@ pub(crate) fn heading(settings: &EnvFile) -> Option<PeerId> {
 
 /// The secret in a file. `None` if it is missing, or if a node would refuse it, for example because it is encrypted.
 pub(crate) fn secret(files: &Files, path: &Path) -> Option<String> {
-    let text = files.text(path).ok()??;
-    let mut variables = BTreeMap::from([(SECRET_FILE.to_owned(), "secret".to_owned())]);
-    read_files(&mut variables, |_| Ok(text.trim().to_owned())).ok()?;
-    variables.remove(SECRET)
+    read_secret(files, path)?.ok()
+}
+
+/// The secret in a file, or why a node would refuse it. `None` if it is missing or cannot be opened.
+pub(crate) fn read_secret(files: &Files, path: &Path) -> Option<Result<String, String>> {
+    let text = zipnet_input::decode(&files.read(path).ok()??).map_err(|reason| reason.to_string());
+    Some(text.and_then(|text| Ok(secret_of_file(&text)?.to_owned())))
 }
 
 /// A node's peer id. If both its heading and its secret are there, they must agree.
