@@ -203,12 +203,15 @@ impl Feed {
     fn push(&self, state: &mut State, event: Event) {
         if state.events.len() >= self.capacity {
             state.overflows = state.overflows.saturating_add(1);
-            // Archives can supply an old record again, but may never get the newest one.
-            let oldest = state.events.iter().position(Event::is_record).filter(|_| self.has_archives);
-            if oldest.and_then(|oldest| state.events.remove(oldest)).is_none() {
+            let records = state.events.iter().filter(|event| event.is_record()).count();
+            if records == 0 || !self.has_archives {
                 state.dropped = state.dropped.saturating_add(1);
                 return;
             }
+            // Archives can supply an old record again, but may never get the newest one. Half of them go, or else the
+            // queue would overflow during each fetch that is slower than a round, and leave the next gap.
+            let mut evicted = 0..records.div_ceil(2);
+            state.events.retain(|event| !event.is_record() || evicted.next().is_none());
         }
         if state.dropped > 0 && state.events.len() < self.capacity {
             state.events.push_back(Event::Dropped(core::mem::take(&mut state.dropped)));

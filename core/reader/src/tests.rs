@@ -352,6 +352,15 @@ fn confirmed_records_replace_forged_provisional_ones() {
 }
 
 #[test]
+fn a_full_queue_makes_room_for_the_records_that_arrive_during_the_next_fetch() {
+    let feed = Feed::new(&settings(params(), &[], 1)).with_capacity(8);
+    for Delivered { record, digest, confirmed, note, .. } in pinned(1, 1..=12) {
+        feed.report(&Report::RecordSeen { record, digest, confirmed, note });
+    }
+    assert_eq!(feed.overflows(), 1);
+}
+
+#[test]
 fn an_edited_position_is_named() {
     let (log, mut world) = (pinned(1, 1..=7), World::default());
     let edited = Position::new(log[0].record.log, Round(3), log[6].digest);
