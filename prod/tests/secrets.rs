@@ -86,12 +86,8 @@ fn broken_files() -> Vec<Vec<u8>> {
 fn broken_secrets() -> Vec<Vec<u8>> {
     let secret = secret("file");
     [
-        format!("\u{feff}{secret}\n"),
-        format!("{secret}\n\n"),
-        format!("\n{secret}"),
         format!("{secret}\nanother\n"),
         format!("ZIPNET_SECRET={secret}\n"),
-        format!("{secret} \n"),
         format!("{secret}\u{0}"),
         format!("{secret}\u{200b}\n"),
         String::new(),

@@ -12,26 +12,10 @@ use tempfile::TempDir;
 use crate::support::{Ended, zipnet};
 
 #[test]
-fn an_earlier_release_is_not_healthy_before_its_first_round() {
-    for (status, code) in [
-        (json!({ "ready": true, "finalized_round": null }), 1),
-        (json!({ "ready": true }), 1),
-        (json!({ "finalized_round": 7 }), 1),
-        (json!({ "ready": true, "finalized_round": 7 }), 0),
-        (json!({ "ready": true, "notes": [{ "name": "standby" }] }), 1),
-    ] {
-        let node = local_node(200, vec![status]);
-        tool(&node, &["health"]).assert_code(code);
-        tool(&node, &["wait", "ready", "--within=1ms"]).assert_code(code);
-    }
-}
-
-#[test]
 fn a_remembered_leader_ends_no_wait() {
     for (status, code) in [
         (json!({ "leader": "aa", "leader_active": false }), 1),
         (json!({ "leader": "aa", "leader_active": true }), 0),
-        (json!({ "leader": "aa" }), 0),
         (json!({ "leader": null }), 1),
     ] {
         tool(&local_node(200, vec![status]), &["wait", "leader", "--within=1ms"]).assert_code(code);

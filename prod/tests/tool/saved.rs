@@ -1,10 +1,10 @@
 //! Files as editors and shells save them.
 
-use std::collections::BTreeMap;
 use std::fs;
+use std::process::Command;
 
 use super::home::Home;
-use crate::support::run;
+use crate::support::binary;
 
 /// The ways of saving a text that must not change its meaning.
 pub(crate) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
@@ -22,13 +22,20 @@ pub(crate) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
 fn a_node_and_the_tool_read_every_saving_of_a_file_alike() {
     let home = Home::new();
     let fingerprint = home.init("group", "acme");
-    let settings = home.path("group/server-1/node.env").display().to_string();
+    let server = |command: &[&str]| {
+        let mut server = Command::new(binary("server"));
+        let output = server
+            .args(["--config", "node.env"])
+            .args(command)
+            .current_dir(home.path("group/server-1"))
+            .output()
+            .unwrap();
+        (output.status.code().unwrap(), String::from_utf8(output.stdout).unwrap())
+    };
     let outputs = || {
-        let node = run("server", &["--config", &settings, "keys", "id"], &BTreeMap::new());
         let verified =
             home.run(&format!("descriptor verify ~/group/descriptor.json --fingerprint {fingerprint}"));
-        let checked = run("server", &["--config", &settings, "check"], &BTreeMap::new());
-        [node, verified, checked].map(|ended| (ended.code, ended.stdout))
+        [server(&["keys", "id"]), server(&["check"]), (verified.code, verified.stdout)]
     };
     let expected = outputs();
     assert!(expected.iter().all(|(code, _)| *code == 0), "{expected:?}");

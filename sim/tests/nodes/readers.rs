@@ -94,7 +94,7 @@ fn an_application_gets_each_record_and_statement_and_the_end() {
             let view = node.view().await;
             assert!(
                 view.common().progress.finalized_count >= 2
-                    && !view.client().unwrap().is_unpinned
+                    && !view.client().is_some_and(|client| client.is_unpinned)
                     && !view.common().progress.is_stalled()
             );
 

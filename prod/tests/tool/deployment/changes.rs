@@ -236,7 +236,7 @@ fn operators_with_their_own_keys_and_folders_follow_each_other() {
     first.refuses("deployment add ./ server d.example:1", "as --key");
     first
         .ok("deployment rotate ./ server-1 d.example:1 --key ./own.key")
-        .assert_stdout("zipnet deployment apply FOLDER statements/add-server-4.json")
+        .assert_stdout("zipnet deployment apply FOLDER deployment.toml")
         .assert_stdout("Copy the committee secret");
     let mut servers = whole.ids("server-1 server-2 server-3");
     servers.insert(first.id("server-4"));

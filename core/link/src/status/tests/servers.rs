@@ -53,17 +53,18 @@ fn a_retirement_counts_the_voters_that_can_vote_and_a_target_that_answers() {
 
 #[test]
 fn the_table_of_nodes_tells_aggregators_standbys_and_relays_apart() {
-    let view = edit!(
-        healthy(),
-        standbys = vec![peer(8)],
-        aggregator.relays = vec![(peer(6), None), (peer(7), Some(0))]
-    );
+    let server = &edit!(healthy(), standbys = vec![peer(8)]);
+    let aggregator =
+        &edit!(as_aggregator(healthy()), aggregator.relays = vec![(peer(6), None), (peer(7), Some(0))]);
     let vitals = Vitals::new("", 1, None);
 
-    for (number, role, is_linked) in
-        [(9, "aggregator", true), (8, "standby", false), (7, "relay", true), (6, "relay", false)]
-    {
-        let row = NodeStatus::of(&view, peer(number), Role::Aggregator, None, Some(&vitals), None);
+    for (view, number, role, is_linked) in [
+        (server, 9, "aggregator", true),
+        (server, 8, "standby", false),
+        (aggregator, 7, "relay", true),
+        (aggregator, 6, "relay", false),
+    ] {
+        let row = NodeStatus::of(view, peer(number), Role::Aggregator, None, Some(&vitals), None);
         assert_eq!((&*row.role, row.linked, row.build), (role, is_linked, None));
     }
 }
