@@ -1,11 +1,9 @@
-//! The results of runs, their reports, and the audit of real nodes.
+//! The reports of runs, and the audit of real nodes.
 //!
-//! The simulator and its tools read and write all their results through this crate. It runs nothing itself: it defines
-//! the results, renders them as JSON, JUnit or HTML, and derives exit codes from verdicts. It also re-exports the
-//! [`properties`] that must hold wherever nodes run.
+//! It runs nothing itself: it renders the results of [`zipnet_reports_format`] as JUnit or HTML, and checks logs with
+//! [`zipnet_properties`].
 //!
-//! Start with [`RunResult`] (one run), [`Report`] (the page about a sweep), [`properties::Watch`], or [`audit::Audit`]
-//! (the logs of real nodes).
+//! Start with [`Report`] (the page about a sweep), or [`audit::Audit`] (the logs of real nodes).
 
 #![forbid(unsafe_code)]
 

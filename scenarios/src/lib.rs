@@ -1,4 +1,4 @@
-//! The scenario files of zipnet, embedded as [`builtin`], and all of [`zipnet_scenarios_format`], which reads them.
+//! The scenario files of zipnet, embedded as [`builtin`]. [`zipnet_scenarios_format`] reads them.
 //!
 //! Editing a scenario file recompiles this crate and its dependents. Code that only reads scenarios should therefore
 //! depend on `zipnet-scenarios-format`.

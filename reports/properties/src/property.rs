@@ -25,7 +25,7 @@ pub trait Property: std::fmt::Debug + Send {
     /// A description of the violation, if the observation violates the property.
     fn see(&mut self, now: Time, subject: &Subject, seen: Seen<'_>, cluster: &Cluster) -> Result<(), String>;
 
-    /// Whether it needs [`Seen::Step`], [`Internal::Acknowledges`] and [`Internal::Delayed`].
+    /// Whether it needs [`Seen::Step`], [`Internal::Acknowledges`](crate::Internal::Acknowledges) and [`Internal::Delayed`](crate::Internal::Delayed).
     fn follows_steps(&self) -> bool {
         false
     }

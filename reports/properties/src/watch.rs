@@ -39,7 +39,7 @@ impl Watch {
 
     /// Like [`Self::new`], for a caller that reports every fault and has one clock for all nodes.
     ///
-    /// Other watches assume this only from the first [`Setting::RoundTiming`] or [`Internal::Drawn`] on.
+    /// Other watches assume this only from the first [`Setting::RoundTiming`](crate::Setting::RoundTiming) or [`Internal::Drawn`](crate::Internal::Drawn) on.
     #[must_use]
     pub fn simulated(named: Named) -> Self {
         Self { cluster: Cluster::simulated(), ..Self::new(named) }

@@ -113,7 +113,7 @@ pub trait Faults {
     /// Applies these network conditions.
     fn set_network(&mut self, paths: Paths);
 
-    /// Like [`Processes::publish_statement`], but hands the statement to every running node. Those in `except` get another one
+    /// Like [`publish_statement`](super::Processes::publish_statement), but hands the statement to every running node. Those in `except` get another one
     /// with the same number, which keeps the operator's servers.
     ///
     /// # Errors

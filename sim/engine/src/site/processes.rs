@@ -31,7 +31,7 @@ pub trait Processes {
         Duration::ZERO
     }
 
-    /// Requests a graceful shutdown; [`Site::drain_events`] reports the exit.
+    /// Requests a graceful shutdown; [`drain_events`](super::Site::drain_events) reports the exit.
     fn terminate(&mut self, node: NodeId);
 
     /// Kills a process; what it wrote is kept.
@@ -96,7 +96,7 @@ pub trait Processes {
     /// `zipnet descriptor publish`. The error says why no node took it.
     fn publish_statement(&mut self, operator: NodeId, servers: &[NodeId]) -> Later<Result<(), String>>;
 
-    /// Replaces a node's file of allowed clients with these counted ones and [`Cast::pending_clients`].
+    /// Replaces a node's file of allowed clients with these counted ones and the [pending](super::cast::Cast::pending_clients) ones.
     ///
     /// # Errors
     /// If the file cannot be written.
