@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use old_node::attestation as old;
-use zipnet_link::connection::attestation::{Attestation, Clearance, Clock, Edition, Gate, Platform, Rejection, Shows};
+use zipnet_link::connection::attestation::{
+    Attestation, Clearance, Clock, Edition, Gate, Platform, Rejection, Shows,
+};
 
 use crate::Old;
 
