@@ -242,22 +242,19 @@ fn operators_with_their_own_keys_and_folders_follow_each_other() {
     servers.insert(first.id("server-4"));
     second.ok(&format!("deployment apply ./ {}", first.file("statements/add-server-4.json")));
     assert_eq!(second.list("server-2", "ALLOWED_SERVERS"), servers);
-    let removal = format!("deployment remove FOLDER {}", &whole.id("server-1")[..10]);
-    first
-        .ok("deployment remove ./ server-1")
-        .assert_stdout(&removal)
-        .assert_stdout("publish statements/add-server-4.json");
+    let removal = format!("deployment remove ./ {}", &whole.id("server-1")[..10]);
+    first.ok("deployment remove ./ server-1").assert_stdout("publish statements/add-server-4.json");
     first.refuses("deployment remove ./ server-1", "has been removed already");
-    assert!(!second.ok(&removal.replace("FOLDER", "./")).stdout.contains("zipnet wipe"));
+    assert!(!second.ok(&removal).stdout.contains("zipnet wipe"));
     servers.remove(&whole.id("server-1"));
     assert_eq!(second.list("server-2", "ALLOWED_SERVERS"), servers);
 
-    first.ok("deployment add ./ client").assert_stdout(&format!("--id {}", first.id("client-4")));
+    first.ok("deployment add ./ client").assert_stdout("Give deployment.toml to the other operators");
     assert_eq!(protections(&first, "client-4"), protections(&whole, "client-1"));
     second.ok(&format!("deployment add ./ client --id {}", first.id("client-4")));
     assert_eq!(second.list("server-2", "ALLOWED_CLIENTS"), first.list("server-4", "ALLOWED_CLIENTS"));
 
-    first.ok("deployment set ./ --min-participants 3").assert_stdout("zipnet deployment set FOLDER");
+    first.ok("deployment set ./ --min-participants 3").assert_stdout("--fingerprint");
     fs::copy(first.file("descriptor.json"), second.file("descriptor.json")).unwrap();
     second.ok("deployment set ./");
     assert_eq!(protections(&second, "server-2"), protections(&first, "server-4"));
