@@ -49,7 +49,7 @@ pub(crate) fn launch(Launch { peer, env, config, observer }: Launch<'_>) -> (Arc
     };
     let metrics = Metrics::new(Time(now().0), config.instance.name(), by_wire(&peer), &info, floor);
     let events = Events { metrics: Arc::new(Mutex::new(metrics)), observer };
-    let (handle, mut old_controls) = zipnet_link::control::control();
+    let (handle, mut old_controls) = node::control();
     let process = Arc::new(Node { handle: handle.clone(), metrics: Arc::clone(&events.metrics) });
     let program = move |machine, checks, controls: Controls| {
         if let Some(archive) = controls.archive() {
