@@ -121,10 +121,10 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             self.runner.machine.resume_after(log, round, digest);
         }
         self.runner.news.take_input(host.now(), &input);
-        let (tip, has_held) = (self.runner.machine.tip(), self.runner.machine.held() > 0);
+        let (tip, held) = (self.runner.machine.tip(), self.runner.machine.held());
         self.runner.step(host, input);
         if let Some((log, round, _)) = self.runner.machine.tip().filter(|new| Some(*new) != tip) {
-            self.runner.news.take_chained(log, round, has_held);
+            self.runner.news.take_chained(log, round, self.runner.machine.held() < held);
         }
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }

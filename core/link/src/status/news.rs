@@ -41,9 +41,9 @@ impl News {
     }
 
     /// Notes the newest record that the last input has added to a reader's chain. It may come out much later, after a wait
-    /// for signatures. If the reader `has_held` records for a predecessor, it may be one of those.
-    pub(crate) const fn take_chained(&mut self, log: LogId, round: Round, has_held: bool) {
-        if has_held || !self.is_unasked {
+    /// for signatures. It `was_held` if it had waited for a predecessor.
+    pub(crate) const fn take_chained(&mut self, log: LogId, round: Round, was_held: bool) {
+        if was_held || !self.is_unasked {
             self.old_through = Some((log, round));
         }
     }
