@@ -112,7 +112,10 @@ impl Property for ChainOfRecords {
         let is_forged = self.majority.has_forged(seen, cluster);
         if let Seen::Started(start) = seen {
             self.started.insert(subject.node);
-            self.installed.insert(subject.node);
+            // Its own snapshot may cover records that it has reported only while it was Byzantine.
+            if cluster.was_ever_byzantine(subject.node) {
+                self.installed.insert(subject.node);
+            }
             self.shown.remove(&subject.node);
             if start.reads {
                 self.shown.insert(subject.node, Default::default());
@@ -250,6 +253,22 @@ mod tests {
             judge.lie("server-2", second.finalized()).expect("it is not judged");
             judge.fact("server-1", Fact::SnapshotInstalled { index: 9 }).expect("a snapshot");
             assert_eq!(judge.fact("server-1", record(3, previous).finalized()).is_ok(), is_fine);
+        }
+    }
+
+    #[test]
+    fn only_a_server_that_was_byzantine_may_restart_after_a_record_that_no_honest_one_has_reported() {
+        let first = record(1, Digest::default());
+        let second = record(2, first.0.digest());
+        let third = record(3, second.0.digest());
+        for (server, is_fine) in [("server-2", true), ("server-1", false)] {
+            let mut judge = judge();
+            judge.fact("server-1", first.finalized()).unwrap();
+            judge.lie("server-2", second.finalized()).unwrap();
+            judge.lie("server-2", third.finalized()).unwrap();
+
+            judge.see(server, started()).unwrap();
+            assert_eq!(judge.fact(server, third.finalized()).is_ok(), is_fine, "{server}");
         }
     }
 
