@@ -265,7 +265,9 @@ impl Status {
     /// Derives the status from a view.
     #[must_use]
     pub fn of(view: &View) -> Self {
-        let (common, server, client) = (view.common(), view.server(), view.client());
+        let common = view.common();
+        let server = view.server();
+        let client = view.client();
         let Progress { uptime, finalized, finalized_count, .. } = common.progress;
         let causes: Vec<_> = causes(view).iter().map(Diagnostic::of).collect();
         let refusals = server.iter().flat_map(|server| &server.exclusions.refusals);

@@ -291,8 +291,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
                 }
             }
         }
-        self.archives.reset();
-        self.feed.set_filling(false);
+        self.end_filling();
     }
 
     /// Delivers what the archives have while the node still waits for it. The node may yet get the rest, so nothing is
@@ -308,8 +307,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
             if let Start::After(round, digest) = self.cursor(log).start {
                 self.feed.reach(Position::new(log, round, digest));
             }
-            self.archives.reset();
-            self.feed.set_filling(false);
+            self.end_filling();
         }
     }
 
@@ -319,6 +317,11 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         if self.previews || self.archives.has_queue() && self.checks.enforce(Check::LiveQueued) {
             self.feed.set_goal(live, goal.cloned());
         }
+    }
+
+    fn end_filling(&mut self) {
+        self.archives.reset();
+        self.feed.set_filling(false);
     }
 
     /// Delivers a record, unless that would only repeat it. It is authentic if it or a descendant is confirmed.

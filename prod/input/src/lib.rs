@@ -11,6 +11,8 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use encoding_rs::UTF_8;
+
 pub use self::atomic::Replacement;
 
 /// One mebibyte.
@@ -65,17 +67,17 @@ pub fn text(path: &Path, limit: u64) -> io::Result<String> {
 /// # Errors
 /// If the bytes are not valid in that encoding.
 pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    match salvage(bytes) {
-        (text, false) => Ok(text),
-        (_, true) => Err(invalid("it is not UTF-8 text: save it as UTF-8".to_owned())),
+    let (text, _, is_malformed) = UTF_8.decode(bytes);
+    if is_malformed {
+        return Err(invalid("it is not UTF-8 text: save it as UTF-8".to_owned()));
     }
+    Ok(text.into_owned())
 }
 
-/// Like [`decode`], for a file whose last write a crash may have cut. Also returns whether it has replaced invalid bytes.
+/// Like [`decode`], but replaces invalid bytes, as at the end of a file whose last write a crash has cut.
 #[must_use]
-pub fn salvage(bytes: &[u8]) -> (String, bool) {
-    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
-    (text.into_owned(), is_malformed)
+pub fn salvage(bytes: &[u8]) -> String {
+    UTF_8.decode(bytes).0.into_owned()
 }
 
 fn invalid(reason: String) -> io::Error {

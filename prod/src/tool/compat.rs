@@ -41,7 +41,8 @@ pub(super) fn command() -> Command {
 /// If the build-info of one of them cannot be read.
 pub(super) async fn run(matches: &ArgMatches) -> Outcome {
     let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
-    let (old, new) = (source::read(path("old")).await?, source::read(path("new")).await?);
+    let old = source::read(path("old")).await?;
+    let new = source::read(path("new")).await?;
     let comparison = Comparison::of(&old, &new);
     terminal::to_stdout(&(comparison.lines().join("\n") + "\n"));
     Ok(u8::from(comparison.procedure != Procedure::Roll))

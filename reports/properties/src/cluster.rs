@@ -131,7 +131,8 @@ impl Cluster {
                 node.peer = subject.peer;
                 node.is_running = true;
                 node.started_at = now;
-                (node.frozen_since, node.resumed_at) = (None, None);
+                node.frozen_since = None;
+                node.resumed_at = None;
             }
             Seen::Fault(Fault::Paused { over: false }) => node.frozen_since = Some(now),
             Seen::Fault(Fault::Paused { over: true }) => {

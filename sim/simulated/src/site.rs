@@ -27,12 +27,6 @@ use zipnet_sim_world::{Process, heap};
 use crate::ledger::Ledger;
 use crate::machines::Machines;
 
-/// How long the tool waits for a server.
-const TOOL_WAIT: Duration = Duration::from_secs(60);
-
-/// The time after which all links to a crashed server have timed out, as for a real one.
-const DEAD_AFTER: Duration = Duration::from_secs(14);
-
 impl Site for Machines {
     const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

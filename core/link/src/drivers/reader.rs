@@ -55,7 +55,8 @@ pub async fn run<H: Host>(
         from = Some(Round(round.0.saturating_add(1)));
     }
     let mut endpoint = startup.finish(part.pins.iter().copied().collect()).await?;
-    let (runner, warnings) = (Runner::new(reader, endpoint.own.params), Warnings::new(endpoint.started));
+    let runner = Runner::new(reader, endpoint.own.params);
+    let warnings = Warnings::new(endpoint.started);
     let (local_pins, pins) = (part.pins.clone(), part.pins.clone());
     let mut driver = ReaderDriver {
         runner,
@@ -121,11 +122,18 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
             self.runner.machine.resume_after(log, round, digest);
         }
         self.runner.news.take_input(host.now(), &input);
-        let (tip, held) = (self.runner.machine.tip(), self.runner.machine.held());
+
+        let old_tip = self.runner.machine.tip();
+        let held_before = self.runner.machine.held();
         self.runner.step(host, input);
-        if let Some((log, round, _)) = self.runner.machine.tip().filter(|new| Some(*new) != tip) {
-            self.runner.news.take_chained(log, round, self.runner.machine.held() < held);
+        let tip = self.runner.machine.tip();
+        if let Some((log, round, _)) = tip
+            && tip != old_tip
+        {
+            let was_held = self.runner.machine.held() < held_before;
+            self.runner.news.take_chained(log, round, was_held);
         }
+
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));
     }
 

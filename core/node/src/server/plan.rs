@@ -164,7 +164,8 @@ fn without(view: &ServerView, server: PeerId, consequences: &mut Vec<String>) ->
 }
 
 fn stop_aggregator(view: &ServerView) -> Plan {
-    let (voters, left) = (view.consensus.voters.len(), alive(view, None));
+    let voters = view.consensus.voters.len();
+    let left = alive(view, None);
     let needed = majority(voters);
     let safe = left >= needed;
     let (rounds, consequence) = if safe {
@@ -186,7 +187,8 @@ fn stop_aggregator(view: &ServerView) -> Plan {
 }
 
 fn stop(view: &ServerView, server: PeerId) -> Plan {
-    let (voters, name) = (view.consensus.voters.len(), server.short());
+    let voters = view.consensus.voters.len();
+    let name = server.short();
     let mut consequences = Vec::new();
     let is_voter = view.consensus.voters.contains(&server);
     let left = alive(view, Some(server));
@@ -218,7 +220,8 @@ fn stop(view: &ServerView, server: PeerId) -> Plan {
 
 /// Disks are replaced one at a time, because a majority of the voters must keep the committed log.
 fn replace_disk(view: &ServerView, server: PeerId) -> Plan {
-    let (voters, name) = (view.consensus.voters.len(), server.short());
+    let voters = view.consensus.voters.len();
+    let name = server.short();
     let left = alive(view, Some(server));
     let others: Vec<_> =
         view.consensus.old_disks.iter().filter(|other| **other != server).map(PeerId::short).collect();
@@ -292,7 +295,8 @@ fn remove(view: &ServerView, server: PeerId) -> Plan {
 }
 
 fn add(view: &ServerView) -> Plan {
-    let (present, answering) = (view.consensus.voters.len(), alive(view, None));
+    let present = view.consensus.voters.len();
+    let answering = alive(view, None);
     if answering < majority(present) {
         let refusal = format!(
             "refused: {answering} of {present} voters are reachable and {} are needed to add a voter",

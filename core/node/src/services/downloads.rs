@@ -81,7 +81,7 @@ pub(crate) fn answer<W: Observer, C: Checks, E: Send + 'static>(
     mailbox: &Mailbox<NodeHost<W, C>, E>,
     mail: fn(Progress) -> E,
 ) {
-    let (id, number) = (request.id, request.number);
+    let Request { id, number, .. } = *request;
     // What was asked for counts, so that the pause does not depend on the size of the messages in a file.
     let pause = Duration::from_secs(request.range.len.max(CHUNK_BYTES_MIN).into()) / BYTES_PER_SECOND;
     let early = mailbox.clone();

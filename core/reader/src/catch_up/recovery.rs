@@ -117,18 +117,18 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
 
         self.recovery.gap_attempts.postpone(self.archives.io.now());
-        self.archives.reset();
-        self.feed.set_filling(false);
+        self.end_filling();
     }
 
     /// Tries to confirm the provisional records before the last confirmed one, if that is due. The node asks for their
     /// signatures only for a while, and its answer can be lost.
     pub(super) async fn recover_signatures(&mut self, log: LogId) {
-        let (now, passed) = (self.archives.io.now(), Vec::from_iter(self.cursor(log).passed()));
+        let passed = Vec::from_iter(self.cursor(log).passed());
         if passed.is_empty() || self.member.is_none() {
             return;
         }
 
+        let now = self.archives.io.now();
         let untried = passed.iter().copied().find(|link| !self.recovery.tried.contains(link));
         if untried.is_some() && untried != self.recovery.untried {
             self.recovery.untried = untried;
@@ -144,8 +144,7 @@ impl<I: Io, C: Checks> CatchUp<I, C> {
         }
         self.recovery.tried = passed;
         self.recovery.signature_attempts.postpone(self.archives.io.now());
-        self.archives.reset();
-        self.feed.set_filling(false);
+        self.end_filling();
     }
 
     async fn confirm_from_archives(&mut self, log: LogId, link: Link) {

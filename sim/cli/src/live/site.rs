@@ -17,9 +17,6 @@ use zipnet_sim_engine::site::{Ended, Later, NodeEvent, Outcome, Site, Stop};
 use super::machines::{Machines, broken};
 use crate::stopwatch::sleep;
 
-/// The timeout of a retirement request: the server waits until its links to dead servers time out.
-const RETIRE_PATIENCE: Duration = Duration::from_secs(20);
-
 impl Site for Machines<'_> {
     const POLL_INTERVAL: Duration = Duration::from_millis(50);
 

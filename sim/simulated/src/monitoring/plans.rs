@@ -29,7 +29,8 @@ struct Promise {
 
 /// Describes the first wrong plan for any step, with any server, the aggregator or a stranger.
 pub(super) fn flaw_in_plans(node: &View) -> Option<&'static str> {
-    let (view, servers) = (node.server()?, ServerStatus::table(node));
+    let view = node.server()?;
+    let servers = ServerStatus::table(node);
     let known = view.consensus.voters.iter().chain(&view.consensus.learners).chain(view.servers.keys());
     let mut peers = Vec::from_iter(
         known.chain(&view.common.aggregator).chain([&view.common.me, &PeerId::default()]).copied(),

@@ -23,12 +23,16 @@ use zipnet_sim_world::disk::Crash;
 use zipnet_sim_world::runtime::SimRuntime;
 use zipnet_sim_world::util::lock;
 
-use super::DEAD_AFTER;
-use super::TOOL_WAIT;
 use crate::answers::Answers;
 use crate::archive::Archive;
 use crate::machines::{Machines, VIEW_WAIT, build_of};
 use crate::migration;
+
+/// How long the tool waits for a server.
+const TOOL_WAIT: Duration = Duration::from_secs(60);
+
+/// The time after which all links to a crashed server have timed out, as for a real one.
+const DEAD_AFTER: Duration = Duration::from_secs(14);
 
 impl Processes for Machines {
     fn is_up(&self, node: NodeId) -> bool {

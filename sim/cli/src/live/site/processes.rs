@@ -1,5 +1,6 @@
 //! Starts and stops the nodes, and carries out their operators' and publishers' requests.
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 use std::{fs, io};
 
@@ -16,11 +17,13 @@ use zipnet_sim_engine::site::{
     Upgrade, round_params,
 };
 
-use super::RETIRE_PATIENCE;
 use super::beside;
 use crate::live::admin::{self, Answer};
 use crate::live::build::Build;
 use crate::live::machines::{Machines, broken};
+
+/// The timeout of a retirement request: the server waits until its links to dead servers time out.
+const RETIRE_PATIENCE: Duration = Duration::from_secs(20);
 
 impl Processes for Machines<'_> {
     fn is_up(&self, node: NodeId) -> bool {
