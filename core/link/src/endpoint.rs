@@ -197,6 +197,8 @@ pub struct Endpoint<H: Host> {
     /// Housekeeping does not slow down before this time.
     active_until: Time,
     announce_at: Time,
+    /// Whether this process has outbid an entry of another process with its identity.
+    has_outbid: bool,
     /// Peers are not asked for entries before this time, so that a short announce interval stays within their limit.
     pull_from: Time,
     /// Whether an orderly stop was requested.

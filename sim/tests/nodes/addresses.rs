@@ -60,6 +60,25 @@ fn a_repeated_or_renewed_address_is_neither_passed_on_nor_rejected() {
 }
 
 #[test]
+fn the_same_address_is_passed_on_if_its_peer_has_missed_a_renewal() {
+    simulate(async |testbed| {
+        let server = testbed.peer("trusted", Role::Server);
+        let node = testbed.aggregator("node").with(var::SERVERS, server.id());
+        let node = node.with(var::ANNOUNCE_INTERVAL, "10s").started().await;
+        let sender = server.link_with(&node).await;
+        sender.send_entries(&[server.own_entry(2)]).await;
+        let mut client = testbed.peer("client", Role::Client).link_with(&node).await;
+
+        for (pause, sequence, is_passed_on) in [(10, 4, false), (20, 6, true)] {
+            sleep_s(pause).await;
+            let entry = server.own_entry(sequence);
+            sender.send_entries(std::slice::from_ref(&entry)).await;
+            assert_eq!(client.take_entries().contains(&entry), is_passed_on, "after {pause} s");
+        }
+    });
+}
+
+#[test]
 fn an_address_from_an_untrusted_peer_is_neither_passed_on_nor_saved() {
     simulate(async |testbed| {
         let (node, trusted) = aggregator_with_server(&testbed).await;
@@ -206,17 +225,20 @@ fn a_node_renews_its_address_with_servers_but_not_with_clients() {
 }
 
 #[test]
-fn a_node_outbids_the_withdrawal_of_its_earlier_process_once() {
+fn a_node_outbids_each_withdrawal_of_another_process_but_only_its_first_address() {
     simulate(async |testbed| {
         let (node, mut link) = aggregator_with_server(&testbed).await;
         let later = 1 << 40;
+        let address = |sequence| node.entry(Role::Aggregator, Some(node.address()), sequence);
 
-        link.send_entries(&[node.entry(Role::Aggregator, Some(node.address()), later)]).await;
+        link.send_entries(&[address(later)]).await;
+        assert_eq!(link.take_entries(), [address(later + 2)]);
+        link.send_entries(&[address(later + 4)]).await;
         assert_eq!(link.take_entries(), []);
 
-        let withdrawal = node.entry(Role::Aggregator, None, later + 1);
+        let withdrawal = node.entry(Role::Aggregator, None, later + 5);
         link.send_entries(&[withdrawal.clone(), withdrawal]).await;
-        assert_eq!(link.take_entries(), [node.entry(Role::Aggregator, Some(node.address()), later + 2)]);
+        assert_eq!(link.take_entries(), [address(later + 6)]);
     });
 }
 

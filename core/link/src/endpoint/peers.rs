@@ -216,7 +216,11 @@ impl<H: Host> Endpoint<H> {
                 self.rejected("peer-entry", reason, from);
                 continue;
             }
-            let (is_renewal, next) = (self.book.is_renewal(&entry), self.book.next_sequence());
+            // Clients may have dropped the entry of a peer that was away, although this node still has it.
+            let has_returned =
+                self.listener.is_some() && entry.peer == from && self.book.has_missed_renewal(&from, now);
+            let is_renewal = self.book.is_renewal(&entry) && !has_returned;
+            let next = self.book.next_sequence();
             let before = H::FOLLOWS.then(|| self.book.before(&entry));
             let received = self.book.receive_with(self.host.checks(), now, entry.clone(), source);
             self.book.check_state_after_entry(before.as_ref(), &entry, source);
@@ -224,9 +228,12 @@ impl<H: Host> Endpoint<H> {
                 Ok(()) if is_renewal => {}
                 Ok(()) if self.book.hands_on(&entry.peer) => fresh.push(entry),
                 Ok(()) => learned = true,
-                // The withdrawal of an earlier process outranks this one's address.
-                Err(EntryRefused::Own) if entry.address.is_none() && self.book.next_sequence() > next => {
-                    self.announce()
+                // An earlier process's entry outranks this one's. Two running processes must not outbid each other forever.
+                Err(EntryRefused::Own)
+                    if self.book.next_sequence() > next && (entry.address.is_none() || !self.has_outbid) =>
+                {
+                    self.has_outbid = true;
+                    self.announce();
                 }
                 // Duplicates are normal in gossip.
                 Err(EntryRefused::Own | EntryRefused::Stale) => {}

@@ -218,6 +218,7 @@ impl<H: Host> Startup<H> {
             clock_lag: ClockLag::default(),
             active_until: now,
             announce_at: now,
+            has_outbid: false,
             pull_from: now,
             stopping: false,
             end: None,

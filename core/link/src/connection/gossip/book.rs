@@ -290,7 +290,16 @@ impl PeerBook {
     pub(crate) fn is_current(&self, now: Time) -> bool {
         let others = self.kept.iter().filter(|(peer, _)| **peer != self.own && self.hands_on(peer));
         let oldest = others.map(|(_, kept)| kept.since).min();
-        oldest.is_some_and(|since| now.since(since) < self.lifetime / INTERVALS_MAX * 3 / 2)
+        oldest.is_some_and(|since| !self.is_overdue(since, now))
+    }
+
+    /// Whether this peer's entry has missed its last renewal.
+    pub(crate) fn has_missed_renewal(&self, peer: &PeerId, now: Time) -> bool {
+        self.kept.get(peer).is_some_and(|kept| self.is_overdue(kept.since, now))
+    }
+
+    fn is_overdue(&self, renewed_at: Time, now: Time) -> bool {
+        now.since(renewed_at) >= self.lifetime / INTERVALS_MAX * 3 / 2
     }
 
     /// Adds an entry from a trusted peer.
