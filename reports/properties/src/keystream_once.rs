@@ -16,8 +16,8 @@ use crate::observation::{Internal, Seen, Subject};
 use crate::property::Property;
 use crate::recent::Recent;
 
-/// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every header has a
-/// fresh nonce. That suffices because a pad is a function of client, server and header.
+/// Checks that a client seals one vector per header, a server unblinds one aggregate per header, and every opened header has
+/// a fresh nonce. That suffices because a pad is a function of client, server and header.
 ///
 /// Facts show how often a process has sealed. Vectors and nonces are checked only where keyrings can be observed.
 #[derive(Debug, Default)]
@@ -28,6 +28,8 @@ pub(crate) struct KeystreamOnce {
     vectors: BTreeMap<Fingerprint, [u8; 32]>,
     /// By server and header: the first aggregate.
     unblinded: Recent<Fingerprint, Digest>,
+    /// The headers that servers have opened. An aggregator can invent others, with any nonce.
+    opened: BTreeSet<Digest>,
     nonces: BTreeMap<[u8; 32], Digest>,
     cases: u64,
 }
@@ -42,7 +44,9 @@ impl KeystreamOnce {
     fn see_mixed(&mut self, subject: &Subject, mixed: &Mixed<'_>) -> Result<(), String> {
         self.cases += 1;
         let round = mixed.header.round;
-        if *self.nonces.entry(mixed.header.nonce).or_insert(mixed.digest) != mixed.digest {
+        if self.opened.contains(&mixed.digest)
+            && *self.nonces.entry(mixed.header.nonce).or_insert(mixed.digest) != mixed.digest
+        {
             return Err(format!(
                 "{} saw a nonce in two headers, the second under the header of {round}",
                 subject.name
@@ -85,6 +89,9 @@ impl Property for KeystreamOnce {
         // Each process has its own round keys.
         if seen.begins() || seen.is_gap() {
             self.sealed.remove(&subject.node);
+        }
+        if let Some(Fact::RoundOpened { header, .. }) = seen.fact() {
+            self.opened.insert(*header);
         }
         if subject.is_byzantine {
             return Ok(());
@@ -137,7 +144,7 @@ impl Property for KeystreamOnce {
 
 #[cfg(test)]
 mod tests {
-    use super::super::sample::{Judge, header_digest, lines_lost, made, partial_of, sealed, started};
+    use super::super::sample::{Judge, header_digest, lines_lost, made, opened, partial_of, sealed, started};
     use super::*;
 
     #[test]
@@ -189,7 +196,11 @@ mod tests {
     #[test]
     fn a_nonce_that_returns_is_a_violation() {
         let mut judge = Judge::new(KeystreamOnce::default());
+        for round in [1, 2] {
+            judge.fact("server-1", opened(round, 1)).expect("a round opens");
+        }
         judge.vector("client-1", 1, 7).expect("one header");
+        judge.vector("client-3", 3, 7).expect("no server has opened this header");
         judge.vector("client-2", 2, 7).expect_err("its nonce again");
     }
 

@@ -28,7 +28,7 @@ const DESPITE_ROUNDS: [&str; 3] = ["cover-only", "diverged", "unlisted-clients"]
 pub(super) struct Progress {
     source: Source,
     /// How long after its last round a node may begin to report a stall.
-    patience: Duration,
+    pub(super) patience: Duration,
     /// Whether it takes the period from headers, so that its patience may be longer.
     believes_headers: bool,
     /// The longest period that a header may have named.

@@ -108,7 +108,7 @@ pub(super) fn check_doubts(reading: &Reading<'_>) -> Result<(), String> {
         .finalized
         .is_some_and(|round| may_have_slept(reading, round.age + DELIVERY_MAX + IDLE_MAX));
     // So may a reader's first records, and news that a new link or a new leader brings.
-    let is_undated = now.since(own.relinked_at.max(own.doubted_at)) < PATIENCE_MIN + DELIVERY_MAX;
+    let is_undated = now.since(own.relinked_at.max(own.doubted_at)) < own.progress.patience + DELIVERY_MAX;
     if has_round && !is_doubtful && !is_undated && causes.contains_key("awaiting-round") {
         return Err(format!("awaits a round, but {}", own.progress.age(now)));
     }
