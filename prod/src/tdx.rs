@@ -1,13 +1,13 @@
 //! The program `zipnet-tdx`: guest images, TDX quotes, release manifests and collateral. It contacts no node.
 //!
-//! Each subcommand has a module of its name, with its definition in `command` and its action in `run`. They share
+//! Each subcommand has a module of its name, with its arguments in `Arguments` and its action in `run`. They share
 //! `arguments`, `input` (reading files), `text` and `quote_service`. [`platform`] requests a quote from the platform.
 //!
 //! The verification rules are in [`zipnet_tdx`].
 
 use std::process;
 
-use clap::Command;
+use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
 use zipnet_process::{flags, terminal};
 pub use zipnet_transport::platform;
@@ -35,48 +35,45 @@ const EXIT_USAGE: u8 = 64;
 
 /// The entry point of `zipnet-tdx`.
 pub fn main() -> process::ExitCode {
-    let matches = match flags::parse(command()) {
+    let matches = match flags::parse(Command::command()) {
         Ok(matches) => matches,
         Err(ExitCode::Usage) => return process::ExitCode::from(terminal::finish(EXIT_USAGE)),
         Err(code) => return process::ExitCode::from(terminal::finish(code.number())),
     };
-    if flags::print_generated(command(), &matches) {
-        return process::ExitCode::from(terminal::finish(0));
-    }
-    let outcome = match matches.subcommand() {
-        Some(("measure", matches)) => measure::run(matches),
-        Some(("verify", matches)) => verify::run(matches),
-        Some(("quote", matches)) => quote::run(matches),
-        Some(("manifest", matches)) => manifest::run(matches),
-        Some(("collateral", matches)) => collateral::run(matches),
-        Some(("tcb-status", matches)) => tcb_status::run(matches),
-        Some(("image", matches)) => image::run(matches),
-        Some(("doctor", matches)) => doctor::run(matches),
-        _ => unreachable!("clap requires one of the commands"),
+    let outcome = match flags::typed(&matches) {
+        Command::Measure(arguments) => measure::run(&arguments),
+        Command::Verify(arguments) => verify::run(&arguments),
+        Command::Quote(command) => quote::run(&command),
+        Command::Manifest(command) => manifest::run(&command),
+        Command::Collateral(arguments) => collateral::run(&arguments),
+        Command::TcbStatus(arguments) => tcb_status::run(&arguments),
+        Command::Image(command) => image::run(&command),
+        Command::Doctor(command) => doctor::run(&command),
+        Command::Generated(generated) => Ok(generated.print(Command::command()).number()),
     };
     process::ExitCode::from(terminal::finish(
         outcome.unwrap_or_else(|error| error.report(ExitCode::Data.number())),
     ))
 }
 
-fn command() -> Command {
-    Command::new("zipnet-tdx")
-        .about("Measures images, verifies Intel TDX quotes, and manages release manifests and collateral")
-        .version(env!("CARGO_PKG_VERSION"))
-        .after_help(EXIT_CODES)
-        .max_term_width(110)
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(measure::command())
-        .subcommand(verify::command())
-        .subcommand(quote::command())
-        .subcommand(manifest::command())
-        .subcommand(collateral::command())
-        .subcommand(tcb_status::command())
-        .subcommand(image::command())
-        .subcommand(doctor::command())
-        .subcommand(flags::completions_command())
-        .subcommand(flags::man_command())
+/// Measures images, verifies Intel TDX quotes, and manages release manifests and collateral.
+#[derive(clap::Parser)]
+#[command(name = "zipnet-tdx", version, after_help = EXIT_CODES, max_term_width = 110)]
+enum Command {
+    Measure(measure::Arguments),
+    Verify(verify::Arguments),
+    #[command(subcommand)]
+    Quote(quote::Command),
+    #[command(subcommand)]
+    Manifest(manifest::Command),
+    Collateral(collateral::Arguments),
+    TcbStatus(tcb_status::Arguments),
+    #[command(subcommand)]
+    Image(image::Command),
+    #[command(subcommand)]
+    Doctor(doctor::Command),
+    #[command(flatten)]
+    Generated(flags::Generated),
 }
 
 #[cfg(test)]
@@ -85,6 +82,6 @@ mod tests {
 
     #[test]
     fn the_flags_do_not_contradict_each_other() {
-        command().debug_assert();
+        Command::command().debug_assert();
     }
 }

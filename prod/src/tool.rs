@@ -1,6 +1,6 @@
 //! The program `zipnet`, with which members take part in an instance, and operators set up, inspect and control it.
 //!
-//! Each subcommand has a module of its name, with its definition in `command` and its action in `run`:
+//! Each subcommand has a module of its name, with its arguments in `Arguments` and its action in `run`:
 //!
 //! - `join`: a member's client and page
 //! - `inspect`: read-only queries of a running node
@@ -9,18 +9,19 @@
 //! - `records`: reading, archiving and verifying what an instance broadcasts
 //! - `deployment` and `descriptor`: the files that set up an instance
 //! - `testnet`: a whole instance on this machine
-//! - `audit`, `compat` and `keys` stand alone
+//! - `audit` and `compat` stand alone
 //!
 //! The commands share `node`, which finds and queries a running node, and `invisible`, `parameters`, `secret`,
-//! `shell` and `signals`. `help` lists them by task, and `examples` shows how to use the common ones.
+//! `shell`, `signals` and `table`. `help` lists them by task, and `examples` shows how to use the common ones.
 
 use std::collections::BTreeMap;
 use std::process;
 
-use clap::{ArgMatches, Command};
+use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
+use zipnet_process::flags::{self, Output};
 use zipnet_process::process::print_about;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_transport::environment;
 
 use crate::error::{CliError, Outcome};
@@ -36,7 +37,7 @@ mod help;
 mod inspect;
 mod invisible;
 mod join;
-mod keys;
+
 mod node;
 mod parameters;
 mod proxy;
@@ -45,6 +46,7 @@ mod secret;
 mod shell;
 mod signals;
 mod state;
+mod table;
 mod testnet;
 
 const HELP_WIDTH_MAX: usize = 110;
@@ -55,15 +57,66 @@ const EXIT_CODES: &str = "zipnet help COMMAND explains a command.\n\nSelect a ru
      (--endpoint).\n\nExit codes: 0 success, 1 failure (refused, timed out, no answer; for health: \
      not ready), 2 invalid arguments, 78 invalid or missing value.";
 
+/// Anonymous broadcast: take part in an instance, or set one up and operate it.
+#[derive(clap::Parser)]
+#[command(
+    name = "zipnet",
+    version,
+    after_help = "`zipnet --help` lists all commands, and `zipnet help COMMAND` explains one.",
+    after_long_help = EXIT_CODES,
+    max_term_width = HELP_WIDTH_MAX
+)]
+enum Command {
+    Join(join::Arguments),
+    Publish(control::publish::Arguments),
+    Tail(records::tail::Arguments),
+    Local(testnet::local::Arguments),
+    #[command(subcommand)]
+    Bench(testnet::bench::Command),
+    Init(deployment::init::Arguments),
+    #[command(subcommand)]
+    Deployment(deployment::Command),
+    #[command(subcommand)]
+    Descriptor(descriptor::Command),
+    /// Print a new random secret of 64 hexadecimal digits.
+    Keys,
+    Compat(compat::Arguments),
+    Status(inspect::status::Arguments),
+    Health(inspect::health::Arguments),
+    Wait(inspect::wait::Arguments),
+    Nodes(inspect::nodes::Arguments),
+    Members(inspect::members::Arguments),
+    Rounds(inspect::rounds::Arguments),
+    Parts(inspect::parts::Arguments),
+    Plan(inspect::plan::Arguments),
+    Stop(control::stop::Arguments),
+    Leave(control::leave::Arguments),
+    Retire(control::retire::Arguments),
+    TransferLeadership(control::transfer_leadership::Arguments),
+    Approve(control::approve::Arguments),
+    Refuse(control::refuse::Arguments),
+    Backup(state::backup::Arguments),
+    Restore(state::restore::Arguments),
+    Wipe(state::wipe::Arguments),
+    Archive(records::archive::Arguments),
+    #[command(subcommand)]
+    Receipt(records::receipt::Command),
+    #[command(subcommand)]
+    Evidence(records::evidence::Command),
+    Audit(audit::Arguments),
+    #[command(about = flags::ABOUT_BUILD)]
+    BuildInfo(Output),
+    #[command(flatten)]
+    Generated(flags::Generated),
+}
+
 /// The entry point of `zipnet`.
 pub fn main() -> process::ExitCode {
-    let matches = match flags::parse(command()) {
-        Ok(matches) => matches,
+    let chosen = match flags::parse(command()) {
+        Ok(matches) => flags::typed(&matches),
         Err(code) => return process::ExitCode::from(terminal::finish(code.number())),
     };
-    if flags::print_generated(command(), &matches) {
-        return process::ExitCode::from(terminal::finish(0));
-    }
+
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(reason) => {
@@ -75,120 +128,61 @@ pub fn main() -> process::ExitCode {
         Ok(environment) => environment,
         Err(mistakes) => return CliError::config(mistakes).report(ExitCode::Failed.number()).into(),
     };
-    let outcome = runtime.block_on(run(&matches, &environment));
+    let outcome = runtime.block_on(run(&chosen, &environment));
     runtime.shutdown_background();
     process::ExitCode::from(terminal::finish(
         outcome.unwrap_or_else(|error| error.report(ExitCode::Failed.number())),
     ))
 }
 
-async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (name, matches) = matches.subcommand().expect("clap requires one of the commands");
-    match name {
-        "status" => inspect::status::run(matches, environment).await,
-        "health" => inspect::health::run(matches, environment).await,
-        "nodes" => inspect::nodes::run(matches, environment).await,
-        "members" => inspect::members::run(matches, environment).await,
-        "rounds" => inspect::rounds::run(matches, environment).await,
-        "parts" => inspect::parts::run(matches, environment).await,
-        "wait" => inspect::wait::run(matches, environment).await,
-        "plan" => inspect::plan::run(matches, environment).await,
-        "retire" => control::retire::run(matches, environment).await,
-        "leave" => control::leave::run(matches, environment).await,
-        "transfer-leadership" => control::transfer_leadership::run(matches, environment).await,
-        "approve" => control::approve::run(matches, environment).await,
-        "refuse" => control::refuse::run(matches, environment).await,
-        "stop" => control::stop::run(matches, environment).await,
-        "publish" => control::publish::run(matches, environment).await,
-        "join" => join::run(matches, environment).await,
-        "wipe" => state::wipe::run(matches),
-        "backup" => state::backup::run(matches, environment),
-        "restore" => state::restore::run(matches),
-        "tail" => records::tail::run(matches, environment).await,
-        "archive" => records::archive::run(matches, environment).await,
-        "evidence" => records::evidence::run(matches),
-        "receipt" => records::receipt::run(matches),
-        "local" => testnet::local::run(matches, environment).await,
-        "bench" => testnet::bench::run(matches, environment).await,
-        "init" => deployment::init::run(matches, environment),
-        "deployment" => deployment::run(matches, environment).await,
-        "descriptor" => descriptor::run(matches, environment).await,
-        "audit" => audit::run(matches, environment),
-        "compat" => compat::run(matches).await,
-        "keys" => keys::run(),
-        "build-info" => {
-            print_about(matches);
+async fn run(chosen: &Command, environment: &BTreeMap<String, String>) -> Outcome {
+    match chosen {
+        Command::Join(arguments) => join::run(arguments, environment).await,
+        Command::Publish(arguments) => control::publish::run(arguments, environment).await,
+        Command::Tail(arguments) => records::tail::run(arguments, environment).await,
+        Command::Local(arguments) => testnet::local::run(arguments, environment).await,
+        Command::Bench(command) => testnet::bench::run(command, environment).await,
+        Command::Init(arguments) => deployment::init::run(arguments, environment),
+        Command::Deployment(command) => deployment::run(command, environment).await,
+        Command::Descriptor(command) => descriptor::run(command, environment).await,
+        Command::Keys => {
+            terminal::to_stdout(&secret::fresh_secret());
             Ok(0)
         }
-        _ => unreachable!("clap requires one of the commands"),
+        Command::Compat(arguments) => compat::run(arguments).await,
+        Command::Status(arguments) => inspect::status::run(arguments, environment).await,
+        Command::Health(arguments) => inspect::health::run(arguments, environment).await,
+        Command::Wait(arguments) => inspect::wait::run(arguments, environment).await,
+        Command::Nodes(arguments) => inspect::nodes::run(arguments, environment).await,
+        Command::Members(arguments) => inspect::members::run(arguments, environment).await,
+        Command::Rounds(arguments) => inspect::rounds::run(arguments, environment).await,
+        Command::Parts(arguments) => inspect::parts::run(arguments, environment).await,
+        Command::Plan(arguments) => inspect::plan::run(arguments, environment).await,
+        Command::Stop(arguments) => control::stop::run(arguments, environment).await,
+        Command::Leave(arguments) => control::leave::run(arguments, environment).await,
+        Command::Retire(arguments) => control::retire::run(arguments, environment).await,
+        Command::TransferLeadership(arguments) => {
+            control::transfer_leadership::run(arguments, environment).await
+        }
+        Command::Approve(arguments) => control::approve::run(arguments, environment).await,
+        Command::Refuse(arguments) => control::refuse::run(arguments, environment).await,
+        Command::Backup(arguments) => state::backup::run(arguments, environment),
+        Command::Restore(arguments) => state::restore::run(arguments),
+        Command::Wipe(arguments) => state::wipe::run(arguments),
+        Command::Archive(arguments) => records::archive::run(arguments, environment).await,
+        Command::Receipt(command) => records::receipt::run(command),
+        Command::Evidence(command) => records::evidence::run(command),
+        Command::Audit(arguments) => audit::run(arguments, environment),
+        Command::BuildInfo(output) => {
+            print_about(output.is_json());
+            Ok(0)
+        }
+        Command::Generated(generated) => Ok(generated.print(command()).number()),
     }
 }
 
-fn command() -> Command {
-    let command = Command::new("zipnet")
-        .about("Anonymous broadcast: take part in an instance, or set one up and operate it")
-        .version(env!("CARGO_PKG_VERSION"))
-        .after_help("`zipnet --help` lists all commands, and `zipnet help COMMAND` explains one.")
-        .after_long_help(EXIT_CODES)
-        .max_term_width(HELP_WIDTH_MAX)
-        .subcommand_required(true)
-        .arg_required_else_help(true);
-    let groups = vec![
-        ("Take part", vec![join::command(), control::publish::command(), records::tail::command()]),
-        ("Try it on this machine", vec![testnet::local::command(), testnet::bench::command()]),
-        (
-            "Set up and change an instance",
-            vec![
-                deployment::init::command(),
-                deployment::command(),
-                descriptor::command(),
-                keys::command(),
-                compat::command(),
-            ],
-        ),
-        (
-            "Inspect a running node",
-            vec![
-                inspect::status::command(),
-                inspect::health::command(),
-                inspect::wait::command(),
-                inspect::nodes::command(),
-                inspect::members::command(),
-                inspect::rounds::command(),
-                inspect::parts::command(),
-                inspect::plan::command(),
-            ],
-        ),
-        (
-            "Control a running node",
-            vec![
-                control::stop::command(),
-                control::leave::command(),
-                control::retire::command(),
-                control::transfer_leadership::command(),
-                control::approve::command(),
-                control::refuse::command(),
-            ],
-        ),
-        (
-            "Manage a state folder",
-            vec![state::backup::command(), state::restore::command(), state::wipe::command()],
-        ),
-        (
-            "Archive and verify",
-            vec![
-                records::archive::command(),
-                records::receipt::command(),
-                records::evidence::command(),
-                audit::command(),
-            ],
-        ),
-        (
-            "About this program",
-            vec![flags::about_command(), flags::completions_command(), flags::man_command()],
-        ),
-    ];
-    examples::add(help::grouped(command, groups), "zipnet")
+fn command() -> clap::Command {
+    examples::add(help::grouped(Command::command()), "zipnet")
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::builder::PossibleValuesParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand as _};
 use zipnet_core::types::id::Role;
 use zipnet_facts::duration::{Ambiguity, Invalid, parse_lenient};
 use zipnet_facts::variable::Holds;
@@ -86,42 +86,12 @@ pub fn command(role: Role) -> Command {
             "Runs a client of a zipnet instance: publishes messages, or sends cover traffic",
         ),
     };
-    let mut command = Command::new(name)
+    let mut command = Action::augment_subcommands(Command::new(name))
         .about(what)
         .version(env!("CARGO_PKG_VERSION"))
         .after_help(after_help())
         .max_term_width(110)
-        .args_override_self(true)
-        .subcommand(
-            Command::new("check")
-                .about("Check the settings, ports and state folder for problems, without starting the node or changing its state"),
-        )
-        .subcommand(
-            Command::new("config")
-                .about("Inspect the configuration")
-                .subcommand_required(true)
-                .arg_required_else_help(true)
-                .subcommand(
-                    Command::new("show").about("Print the configuration without secrets").arg(
-                        switch("origin")
-                            .help("Show where each value comes from"),
-                    ),
-                ),
-        )
-        .subcommand(
-            Command::new("keys")
-                .about("Inspect this node's keys")
-                .subcommand_required(true)
-                .arg_required_else_help(true)
-                .subcommand(
-                    Command::new("id")
-                        .about("Print the peer id that the node derives from ZIPNET_SECRET; needs all settings that the node requires to start"),
-                ),
-        )
-        // It takes its format from the flag that sets the log format.
-        .subcommand(Command::new("build-info").about(ABOUT_BUILD))
-        .subcommand(completions_command())
-        .subcommand(man_command());
+        .args_override_self(true);
     for variable in variables(role) {
         let help = match variable.default() {
             Some(default) => format!("{} [default: {default}]", variable.help),
@@ -137,114 +107,139 @@ pub fn command(role: Role) -> Command {
         });
     }
     command = command.arg(
-        option("config", "FILE")
+        Arg::new("config")
+            .long("config")
+            .value_name("FILE")
             .global(true)
             .value_parser(clap::value_parser!(PathBuf))
             .help("Configuration file with one NAME=value per line; the variable is ZIPNET_CONFIG"),
     );
-    if role == Role::Client {
-        command = command.arg(switch("stdin").help(
-            "Publish each line of standard input, print its outcome, and exit after the last line. Exiting \
-             then identifies the author, so prefer zipnet publish",
-        ));
-        command = command.arg(
-            duration_option("within")
-                .requires("stdin")
-                .help("With --stdin: deadline for each line, such as 60s [default: none]"),
-        );
+    if role == Role::Client { StdinFlags::augment_args(command).about(what) } else { command }
+}
+
+/// What a node's binary can do besides running its node.
+#[derive(clap::Subcommand)]
+pub(crate) enum Action {
+    /// Check the settings, ports and state folder for problems, without starting the node or changing its state.
+    Check,
+    /// Inspect the configuration.
+    #[command(subcommand)]
+    Config(ConfigAction),
+    /// Inspect this node's keys.
+    #[command(subcommand)]
+    Keys(KeysAction),
+    // It takes its format from the flag that sets the log format.
+    #[command(about = ABOUT_BUILD)]
+    BuildInfo,
+    #[command(flatten)]
+    Generated(Generated),
+}
+
+#[derive(clap::Subcommand)]
+pub(crate) enum ConfigAction {
+    /// Print the configuration without secrets.
+    Show {
+        /// Show where each value comes from.
+        #[arg(long)]
+        origin: bool,
+    },
+}
+
+#[derive(clap::Subcommand)]
+pub(crate) enum KeysAction {
+    /// Print the peer id that the node derives from ZIPNET_SECRET; needs all settings that the node requires to start.
+    Id,
+}
+
+/// The flags that only a client has.
+#[derive(clap::Args, Default)]
+pub(crate) struct StdinFlags {
+    /// Publish each line of standard input, print its outcome, and exit after the last line. Exiting then identifies
+    /// the author, so prefer zipnet publish.
+    #[arg(long)]
+    pub(crate) stdin: bool,
+    /// With --stdin: deadline for each line, such as 60s [default: none]
+    #[arg(long, value_name = "TIME", value_parser = duration, requires = "stdin")]
+    pub(crate) within: Option<Duration>,
+}
+
+/// The help text of `build-info`.
+pub const ABOUT_BUILD: &str =
+    "Print this binary's version, commit, format versions and default round parameters";
+
+/// The flag `--format`.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct Output {
+    /// Output format.
+    #[arg(long, default_value = "human")]
+    format: Format,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
+enum Format {
+    Human,
+    Json,
+}
+
+impl Output {
+    /// Whether `--format json` was given.
+    #[must_use]
+    pub fn is_json(self) -> bool {
+        self.format == Format::Json
     }
-    command
 }
 
-/// The help text of `build-info`, which every binary has.
-const ABOUT_BUILD: &str = "Print this binary's version, commit, format versions and default round parameters";
-
-/// `build-info` for a program that has no global `--format`.
-#[must_use]
-pub fn about_command() -> Command {
-    Command::new("build-info").about(ABOUT_BUILD).arg(format_argument())
+/// The commands that every binary has, and whose output is made from its command line.
+#[derive(Debug, clap::Subcommand)]
+pub enum Generated {
+    /// Print a shell completion script.
+    Completions {
+        /// The shell that reads it.
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page.
+    Man {
+        /// Write the pages to this folder instead, one for each subcommand.
+        #[arg(long, value_name = "FOLDER")]
+        into: Option<PathBuf>,
+    },
 }
 
-/// `--name VALUE`.
-pub fn option(name: &'static str, value_name: &'static str) -> Arg {
-    Arg::new(name).long(name).value_name(value_name)
-}
-
-/// `--name`, without a value.
-pub fn switch(name: &'static str) -> Arg {
-    Arg::new(name).long(name).action(ArgAction::SetTrue)
-}
-
-/// `--name TIME`, parsed by `duration`.
-pub fn duration_option(name: &'static str) -> Arg {
-    option(name, "TIME").value_parser(duration)
-}
-
-/// Like [`duration_option`], without its upper limit.
-pub fn long_duration_option(name: &'static str) -> Arg {
-    option(name, "TIME").value_parser(long_duration)
-}
-
-/// Whether `--format json` was given.
-pub fn is_json(matches: &ArgMatches) -> bool {
-    matches.get_one::<String>("format").is_some_and(|format| format == "json")
-}
-
-/// `--format human|json`.
-#[must_use]
-pub fn format_argument() -> Arg {
-    option("format", "FORMAT")
-        .value_parser(PossibleValuesParser::new(["human", "json"]))
-        .default_value("human")
-        .help("Output format")
-}
-
-/// The command that prints manual pages.
-#[must_use]
-pub fn man_command() -> Command {
-    let into = option("into", "FOLDER");
-    Command::new("man")
-        .about("Print the manual page")
-        .arg(into.help("Write the pages to this folder instead, one for each subcommand"))
-}
-
-/// `completions`, which every binary has.
-#[must_use]
-pub fn completions_command() -> Command {
-    Command::new("completions").about("Print a shell completion script").arg(
-        Arg::new("shell")
-            .required(true)
-            .value_name("SHELL")
-            .value_parser(clap::value_parser!(clap_complete::Shell)),
-    )
-}
-
-/// Prints completions or the manual page if the subcommand asks for them, and returns whether it did.
-#[must_use]
-pub fn print_generated(mut command: Command, matches: &ArgMatches) -> bool {
-    let mut text = Vec::new();
-    match matches.subcommand() {
-        Some(("completions", matches)) => {
-            let shell: clap_complete::Shell = *matches.get_one("shell").expect("it is required");
-            let name = command.get_name().to_owned();
-            clap_complete::generate(shell, &mut command, name, &mut text);
-        }
-        Some(("man", matches)) if matches.contains_id("into") => {
-            let folder = matches.get_one::<String>("into").expect("it is there");
-            if let Err(reason) = clap_mangen::generate_to(command, folder) {
-                terminal::to_stderr(&format!(
-                    "error: failed to write the manual pages into {folder}: {reason}"
-                ));
-                std::process::exit(ExitCode::Failed.number().into());
+impl Generated {
+    /// Prints or writes the result for this command line, and returns the exit code.
+    #[must_use]
+    pub fn print(&self, mut command: Command) -> ExitCode {
+        let mut text = Vec::new();
+        match self {
+            Self::Completions { shell } => {
+                let name = command.get_name().to_owned();
+                clap_complete::generate(*shell, &mut command, name, &mut text);
+            }
+            Self::Man { into: Some(folder) } => {
+                if let Err(reason) = clap_mangen::generate_to(command, folder) {
+                    let folder = folder.display();
+                    terminal::to_stderr(&format!(
+                        "error: failed to write the manual pages into {folder}: {reason}"
+                    ));
+                    return ExitCode::Failed;
+                }
+            }
+            Self::Man { into: None } => {
+                clap_mangen::Man::new(command).render(&mut text).expect("writing to a vector does not fail");
             }
         }
-        Some(("man", _)) => {
-            clap_mangen::Man::new(command).render(&mut text).expect("writing to a vector does not fail");
-        }
-        _ => return false,
+        terminal::raw_to_stdout(&String::from_utf8_lossy(&text));
+        ExitCode::Stopped
     }
-    terminal::raw_to_stdout(&String::from_utf8_lossy(&text));
-    true
+}
+
+/// The arguments in a command line that was parsed with their definition.
+///
+/// # Panics
+/// If it was parsed with another one.
+#[must_use]
+pub fn typed<T: FromArgMatches>(matches: &ArgMatches) -> T {
+    T::from_arg_matches(matches).expect("the command line was parsed with this definition")
 }
 
 /// Parses the command line, without echoing an argument that may be a secret.
@@ -330,7 +325,10 @@ pub fn binary(role: Role) -> String {
 }
 
 /// Parses the value of a duration flag.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+///
+/// # Errors
+/// If it is no duration, or longer than a year.
+pub fn duration(text: &str) -> Result<Duration, String> {
     if let Some(ambiguity) = Ambiguity::of(text) {
         return Err(format!("it is ambiguous: {}", ambiguity.advice()));
     }
@@ -338,7 +336,11 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
 }
 
-fn long_duration(text: &str) -> Result<Duration, String> {
+/// Like [`duration`], without its upper limit.
+///
+/// # Errors
+/// If it is no duration.
+pub fn long_duration(text: &str) -> Result<Duration, String> {
     match parse_lenient(text) {
         Ok((time, None)) => Ok(time),
         Ok((_, Some(ambiguity))) => Err(format!("it is ambiguous: {}", ambiguity.advice())),
@@ -350,15 +352,15 @@ fn long_duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// A flag with a list of peers, parsed as a node parses its variables. Read it with [`listed`].
-pub fn peer_list(name: &'static str) -> Arg {
-    let parser = |text: &str| parse_peer_addresses(text).map_err(|form| format!("write {form}"));
-    option(name, "PEERS").action(ArgAction::Append).value_parser(parser)
-}
+/// One value of a flag with a list of peers. As an alias, it keeps clap from taking the list for several values.
+pub type Peers = Vec<PeerAddress>;
 
-/// The peers of a [`peer_list`].
-pub fn listed<'a>(matches: &'a ArgMatches, name: &str) -> impl Iterator<Item = &'a PeerAddress> + use<'a> {
-    matches.get_many::<Vec<PeerAddress>>(name).into_iter().flatten().flatten()
+/// Parses a list of peers as a node parses its variables.
+///
+/// # Errors
+/// The expected form.
+pub fn peers(text: &str) -> Result<Peers, String> {
+    parse_peer_addresses(text).map_err(|form| format!("write {form}"))
 }
 
 /// The largest value of a duration flag.

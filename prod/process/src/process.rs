@@ -18,7 +18,7 @@ use zipnet_link::control::{Controls, Exit, Handle};
 use zipnet_link::event::Event;
 use zipnet_link::host::is_disk_full;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::world::{Address, Link};
+use zipnet_node::world::{Address, Link as _};
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::network::{FAREWELL, QuicLink, Unanswered};
 use zipnet_transport::shared_reading::Sharing;
@@ -34,6 +34,7 @@ use self::supervisor::Signals;
 use crate::about::About;
 use crate::admin::{self, Started};
 use crate::allow_list::{self, List, Source};
+use crate::flags::{Action, ConfigAction, KeysAction, StdinFlags};
 use crate::journal::Journal;
 use crate::observation::{self, Observed};
 use crate::refusals::Refusals;
@@ -115,11 +116,13 @@ struct Task {
 
 /// Handles subcommands and invalid settings, and says what is left to do.
 fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) -> Next {
-    if flags::print_generated(flags::command(role), matches) {
-        return Next::Exit(ExitCode::Stopped);
+    let action = matches.subcommand().map(|_| flags::typed::<Action>(matches));
+    if let Some(Action::Generated(generated)) = &action {
+        return Next::Exit(generated.print(flags::command(role)));
     }
-    if let Some(("build-info", matches)) = matches.subcommand() {
-        print_about(matches);
+    if let Some(Action::BuildInfo) = action {
+        let format = matches.get_one::<String>(zipnet_facts::variable::FORMAT);
+        print_about(format.is_some_and(|format| format == "json"));
         return Next::Exit(ExitCode::Stopped);
     }
     let environment = match environment::of_process() {
@@ -130,10 +133,8 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         Ok(settings) => settings,
         Err(sentences) => return Next::Exit(refuse(&sentences)),
     };
-    if let Some(("config", matches)) = matches.subcommand()
-        && let Some(("show", matches)) = matches.subcommand()
-    {
-        terminal::to_stdout(&settings.show(role, matches.get_flag("origin")));
+    if let Some(Action::Config(ConfigAction::Show { origin })) = action {
+        terminal::to_stdout(&settings.show(role, origin));
         return Next::Exit(ExitCode::Stopped);
     }
     let warn_of_folder =
@@ -145,13 +146,14 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
             return Next::Exit(refuse(&mistakes));
         }
     };
-    let stdin = role == Role::Client && matches.get_flag("stdin");
+    let StdinFlags { stdin, within } =
+        if role == Role::Client { flags::typed(matches) } else { StdinFlags::default() };
     if stdin && !config.is_test {
         return Next::Exit(refuse(&[ConfigError::OnlyForTests { what: "--stdin" }.to_string()]));
     }
-    let stdin = stdin.then(|| Stdin { within: matches.get_one("within").copied() });
-    Next::Exit(match matches.subcommand() {
-        Some(("keys", _)) => {
+    let stdin = stdin.then(|| Stdin { within });
+    Next::Exit(match action {
+        Some(Action::Keys(KeysAction::Id)) => {
             // The identity that a start would have. Its other warnings are left to `check`.
             warn_of_folder();
             derivation::choose(&mut config, &environment);
@@ -165,7 +167,7 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
                 }
             }
         }
-        Some(("check", _)) => {
+        Some(Action::Check) => {
             let checked = runtime.block_on(check::run(config, &warnings, &environment, trust));
             checked.map_or_else(|refusal| fail(&refusal), |()| ExitCode::Stopped)
         }
@@ -183,15 +185,12 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
 }
 
 /// Prints the output of `build-info`.
-pub fn print_about(matches: &ArgMatches) {
+pub fn print_about(is_json: bool) {
     let about = About::this();
-    // A node has no separate `--format` for this, and uses its log format.
-    let format = |name| matches.try_get_one::<String>(name).ok().flatten();
-    match format("format").or_else(|| format("ZIPNET_FORMAT")).map(String::as_str) {
-        Some("json") => {
-            terminal::raw_to_stdout(&(serde_json::to_string(&about).expect("it is plain data") + "\n"))
-        }
-        _ => terminal::to_stdout(&about.to_string()),
+    if is_json {
+        terminal::raw_to_stdout(&(serde_json::to_string(&about).expect("it is plain data") + "\n"));
+    } else {
+        terminal::to_stdout(&about.to_string());
     }
 }
 

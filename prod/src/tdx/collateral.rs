@@ -2,49 +2,55 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgMatches, Command};
 use serde_json::json;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::collateral::Validity;
 use zipnet_tdx::verifier::Verifier;
 
-use super::arguments::{at_argument, file_argument, time};
 use super::input::read_collateral;
 use super::text::{line, span};
 use crate::error::{Context as _, Outcome};
+use crate::tdx::arguments::At;
 
 mod fetch;
 
-pub(super) fn command() -> Command {
-    Command::new("collateral")
-        .about(
-            "Verify collateral files and show when each part expires; for genuine files, the exit code is 2 if a \
-             part has expired or is not valid yet, else 1 if one expires soon, else 0")
-        .subcommand(fetch::command())
-        .args_conflicts_with_subcommands(true)
-        .subcommand_negates_reqs(true)
-        .disable_help_subcommand(true)
-        .arg(
-            file_argument("file", "FILE", "Collateral files")
-                .action(ArgAction::Append)
-                .num_args(1..)
-                .required(true),
-        )
-        .arg(at_argument())
-        .arg(flags::format_argument())
+/// Verify collateral files and show when each part expires; for genuine files, the exit code is 2 if a part has
+/// expired or is not valid yet, else 1 if one expires soon, else 0.
+#[derive(clap::Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    subcommand_negates_reqs = true,
+    disable_help_subcommand = true
+)]
+pub(super) struct Arguments {
+    #[command(subcommand)]
+    subcommand: Option<Subcommand>,
+    /// Collateral files.
+    #[arg(required = true)]
+    file: Vec<PathBuf>,
+    #[command(flatten)]
+    at: At,
+    #[command(flatten)]
+    output: Output,
+}
+
+#[derive(clap::Subcommand)]
+enum Subcommand {
+    Fetch(fetch::Arguments),
 }
 
 /// Lists the parts of collateral.
 ///
 /// # Errors
 /// If a file cannot be read, or fails verification.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    if let Some(matches) = matches.subcommand_matches("fetch") {
-        return fetch::run(matches);
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    if let Some(Subcommand::Fetch(arguments)) = &arguments.subcommand {
+        return fetch::run(arguments);
     }
-    let now = time(matches);
+    let now = arguments.at.time();
     let (mut text, mut values, mut worst) = (String::new(), Vec::new(), Validity::Ok);
-    for path in matches.get_many::<PathBuf>("file").into_iter().flatten() {
+    for path in &arguments.file {
         let collateral =
             Verifier::intel().verify_collateral(read_collateral(path)?).context(path.display())?;
         let standing = collateral.standing(now);
@@ -73,7 +79,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             "parts": parts,
         }));
     }
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         terminal::raw_to_stdout(&format!(
             "{}\n",
             json!({ "at": now, "standing": worst, "collateral": values })

@@ -4,16 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
 use serde_json::json;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::measurement::ReportData;
 use zipnet_transport::platform::Platform;
 use zipnet_transport::platform::kernel::REPORTS;
 use zipnet_transport::platform::service::{DEVICE, Service};
 
-use super::arguments::{file_argument, path};
-use super::quote_service;
+use super::quote_service::{self, ServiceFlag};
 use super::text::line;
 use crate::error::{CliError, Context as _, Outcome};
 use crate::files;
@@ -21,43 +20,39 @@ use crate::files;
 /// How long a test quote may take.
 const QUOTE_WITHIN: Duration = Duration::from_secs(30);
 
-pub(super) fn command() -> Command {
-    let root = || {
-        flags::option("root", "FOLDER")
-            .default_value("/")
-            .value_parser(clap::value_parser!(PathBuf))
-            .help("Root folder that contains dev and sys")
-    };
-    Command::new("doctor")
-        .about("Check this machine's prerequisites for producing quotes; exit code 1 if a required one is missing")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(
-            Command::new("guest")
-                .about("Check, from inside a TDX guest, the TDX device, configfs and the host's quote service, and request a test quote")
-                .arg(root())
-                .arg(
-                    quote_service::argument()
-                        .default_value("vsock:2:4050")
-                        .help("The host's quote service: vsock:CID:PORT or unix:PATH"),
-                )
-                .arg(
-                    file_argument(
-                        "save",
-                        "FILE",
-                        "Save the test quote, for fetching collateral and for tcb-status",
-                    )
-                    .long("save"),
-                )
-                .arg(flags::format_argument()),
-        )
-        .subcommand(
-            Command::new("host")
-                .about("Check on a host that KVM has TDX enabled, that the SGX devices exist, and that the quote service is listening")
-                .arg(root())
-                .arg(quote_service::argument())
-                .arg(flags::format_argument()),
-        )
+/// Check this machine's prerequisites for producing quotes; exit code 1 if a required one is missing.
+#[derive(clap::Subcommand)]
+pub(super) enum Command {
+    Guest(Guest),
+    Host(Host),
+}
+
+/// Check, from inside a TDX guest, the TDX device, configfs and the host's quote service, and request a test quote.
+#[derive(clap::Args)]
+pub(super) struct Guest {
+    /// Root folder that contains dev and sys.
+    #[arg(long, value_name = "FOLDER", default_value = "/")]
+    root: PathBuf,
+    /// The host's quote service: vsock:CID:PORT or unix:PATH.
+    #[arg(long, value_name = "ADDRESS", default_value = "vsock:2:4050")]
+    quote_service: Service,
+    /// Save the test quote, for fetching collateral and for tcb-status.
+    #[arg(long, value_name = "FILE")]
+    save: Option<PathBuf>,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// Check on a host that KVM has TDX enabled, that the SGX devices exist, and that the quote service is listening.
+#[derive(clap::Args)]
+pub(super) struct Host {
+    /// Root folder that contains dev and sys.
+    #[arg(long, value_name = "FOLDER", default_value = "/")]
+    root: PathBuf,
+    #[command(flatten)]
+    service: ServiceFlag,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// The result of one check.
@@ -69,17 +64,19 @@ struct Finding {
     is_needed: bool,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let (name, matches) = matches.subcommand().expect("clap requires one of the commands");
-    let root = path(matches, "root");
-    let service = quote_service::chosen(matches);
-    let (findings, quote) = if name == "guest" {
-        guest(root, service.expect("it has a default"), matches.get_one("save"))
-    } else {
-        (host(root, service.map_or_else(quote_service::usual, |service| vec![service.clone()])), None)
+pub(super) fn run(command: &Command) -> Outcome {
+    let ((findings, quote), output) = match command {
+        Command::Guest(Guest { root, quote_service, save, output }) => {
+            (guest(root, quote_service, save.as_ref()), output)
+        }
+        Command::Host(Host { root, service, output }) => {
+            let candidates =
+                service.quote_service.clone().map_or_else(quote_service::usual, |service| vec![service]);
+            ((host(root, candidates), None), output)
+        }
     };
     let is_well = findings.iter().all(|finding| finding.found.is_ok() || !finding.is_needed);
-    if flags::is_json(matches) {
+    if output.is_json() {
         let values: Vec<_> = findings
             .iter()
             .map(|Finding { what, found, is_needed }| {

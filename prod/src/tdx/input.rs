@@ -2,16 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::ArgMatches;
 use zipnet_facts::pasted;
 use zipnet_process::terminal;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
+use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, SignedManifest};
 use zipnet_tdx::quote::text;
 use zipnet_tdx::verifier::Verifier;
 use zipnet_transport::attestation;
 
-use super::arguments::time;
 use crate::error::{CliError, Context as _};
 
 /// Leaves room for hex in UTF-16, and for an event log beside the quote in JSON.
@@ -33,12 +32,11 @@ pub(super) fn read_collateral(path: &Path) -> Result<Collateral, CliError> {
     Collateral::from_json(&text).failed_to().context(path.display())
 }
 
-/// The newest valid collateral of a flag for each platform. Warns about forged files and ignored expired ones.
-pub(super) fn read_all_collateral(matches: &ArgMatches, name: &str) -> Result<Vec<Collateral>, CliError> {
-    let paths = matches.get_many::<PathBuf>(name).into_iter().flatten();
-    let files = paths.map(|path| Ok((path.display().to_string(), read_collateral(path)?)));
+/// The newest valid collateral in these files for each platform. Warns about forged files and ignored expired ones.
+pub(super) fn read_all_collateral(paths: &[PathBuf], now: Date) -> Result<Vec<Collateral>, CliError> {
+    let files = paths.iter().map(|path| Ok((path.display().to_string(), read_collateral(path)?)));
     let Selection { selected, forged, warnings, .. } =
-        Selection::new(&Verifier::intel(), files.collect::<Result<_, CliError>>()?, time(matches));
+        Selection::new(&Verifier::intel(), files.collect::<Result<_, CliError>>()?, now);
     warnings.iter().for_each(|text| terminal::to_stderr(&format!("warning: {text}")));
     // A forged file stays if its platform has no other, so that the verdict names what is wrong with it.
     let is_alone = |one: &Collateral| selected.iter().all(|other| other.fmspc() != one.fmspc());

@@ -1,30 +1,34 @@
 //! `zipnet-tdx measure`: computes the MR_TD that a firmware image will have.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
+
 use serde_json::json;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 
-use super::arguments::{file_argument, path};
 use super::input::read;
 use super::text::line;
 use crate::error::{Context as _, Outcome};
 
-pub(super) fn command() -> Command {
-    Command::new("measure")
-        .about("Compute a firmware file's two possible launch measurements (MR_TD); the host's kernel decides which one a guest gets")
-        .arg(file_argument("firmware", "FIRMWARE", "Firmware image, such as OVMF.inteltdx.fd").required(true))
-        .arg(flags::format_argument())
+/// Compute a firmware file's two possible launch measurements (MR_TD); the host's kernel decides which one a guest
+/// gets.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Firmware image, such as OVMF.inteltdx.fd.
+    firmware: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// # Errors
 /// If the file cannot be read, or is not a firmware image.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let path = path(matches, "firmware");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let path = &arguments.firmware;
     let image = read(path, FIRMWARE_BYTES_MAX)?;
     let firmware = Firmware::read(&image).failed_to().context(path.display())?;
     let values = Order::ALL.map(|order| (order.name(), firmware.mr_td(order)));
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         let values: serde_json::Map<_, _> =
             values.iter().map(|(order, value)| ((*order).to_owned(), json!(value))).collect();
         terminal::raw_to_stdout(&format!(

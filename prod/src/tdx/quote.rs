@@ -1,11 +1,12 @@
 //! `zipnet-tdx quote show`: prints what a quote contains, without verifying it.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
+
 use serde_json::json;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::quote::Quote;
 
-use super::arguments::{file_argument, path};
 use super::input::{MALFORMED_QUOTE, read_quote};
 use super::text::line;
 use crate::error::{Context as _, Outcome};
@@ -14,37 +15,30 @@ use crate::error::{Context as _, Outcome};
 const ATTRIBUTES: [(u32, &str); 4] =
     [(0, "debug"), (28, "sept-ve-disable"), (29, "migratable"), (63, "perfmon")];
 
-pub(super) fn command() -> Command {
-    Command::new("quote")
-        .about("Inspect quotes, in which a TDX processor reports what a guest runs")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(
-            Command::new("show")
-                .about("Show the measurements and platform in a quote, without verifying it")
-                .arg(
-                    file_argument("quote", "QUOTE", "Quote file: binary, hex, base64 or JSON").required(true),
-                )
-                .arg(flags::format_argument()),
-        )
+/// Inspect quotes, in which a TDX processor reports what a guest runs.
+#[derive(clap::Subcommand)]
+pub(super) enum Command {
+    Show(Arguments),
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    match matches.subcommand() {
-        Some(("show", matches)) => show(matches),
-        _ => unreachable!("clap requires one of the commands"),
-    }
+/// Show the measurements and platform in a quote, without verifying it.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Quote file: binary, hex, base64 or JSON.
+    quote: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
-fn show(matches: &ArgMatches) -> Outcome {
-    let path = path(matches, "quote");
+pub(super) fn run(Command::Show(arguments): &Command) -> Outcome {
+    let path = &arguments.quote;
     let bytes = read_quote(path)?;
     let quote = Quote::read(&bytes).path_context(MALFORMED_QUOTE, path)?;
     let (fmspc, ppid) = quote.platform().path_context(MALFORMED_QUOTE, path)?;
     let (attributes, bits) = (hex::encode(quote.attributes()), u64::from_le_bytes(quote.attributes()));
     let names: Vec<_> =
         ATTRIBUTES.iter().filter(|(bit, _)| bits >> bit & 1 == 1).map(|(_, name)| *name).collect();
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         let value = json!({
             "verified": false,
             "version": quote.version(),

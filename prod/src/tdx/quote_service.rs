@@ -1,22 +1,16 @@
 //! Finds Intel's quote service (`qgsd`) on a TDX host.
 
-use clap::{Arg, ArgMatches};
-use zipnet_process::flags;
 use zipnet_transport::platform::service::Service;
 
 use crate::error::CliError;
 
 /// `--quote-service`, for commands that run on a host.
-pub(super) fn argument() -> Arg {
-    flags::option("quote-service", "ADDRESS").value_parser(clap::value_parser!(Service)).help(
-        "The host's quote service: vsock:CID:PORT or unix:PATH [default: unix:/var/run/tdx-qgs/qgs.socket, \
-         then vsock:2:4050]",
-    )
-}
-
-/// The address of `--quote-service`, if it is given.
-pub(super) fn chosen(matches: &ArgMatches) -> Option<&Service> {
-    matches.get_one("quote-service")
+#[derive(clap::Args)]
+pub(super) struct ServiceFlag {
+    /// The host's quote service: vsock:CID:PORT or unix:PATH [default: unix:/var/run/tdx-qgs/qgs.socket, then
+    /// vsock:2:4050]
+    #[arg(long, value_name = "ADDRESS")]
+    pub(super) quote_service: Option<Service>,
 }
 
 /// Where `qgsd` listens without and with a `port` in its `qgs.conf`.

@@ -3,9 +3,9 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgMatches, Command};
 use serde_json::{Value, json};
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::collateral::{Collateral, Validity};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
@@ -14,75 +14,70 @@ use zipnet_tdx::refused::Refused;
 use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
-use super::arguments::{at_argument, file_argument, key_argument, time};
 use super::input::{read_all_collateral, read_manifest, read_quote};
 use super::text::{line, span};
+use crate::digits;
 use crate::error::{CliError, Context as _, Outcome};
+use crate::tdx::arguments::At;
 
-pub(super) fn command() -> Command {
-    Command::new("tcb-status")
-        .about(
-            "Show the patch level (TCB status) of each quote's platform according to the collateral files that \
-             you pass, and with --manifest whether that manifest accepts the platform",
-        )
-        .after_help(
-            "A platform is refused if its quote fails verification, or if the manifest does not accept it. Without \
-             --manifest, only the status UpToDate is accepted.\n\nExit codes: 2 if a platform is refused under \
-             --collateral; else 1 if one is refused under --early, or a --collateral file has expired or expires \
-             soon; else 0.",
-        )
-        .arg(
-            file_argument("quote", "QUOTE", "Quote files")
-                .action(ArgAction::Append)
-                .num_args(1..)
-                .required(true),
-        )
-        .arg(
-            file_argument("collateral", "FILE", "Standard collateral; may be repeated")
-                .long("collateral")
-                .action(ArgAction::Append)
-                .required(true),
-        )
-        .arg(
-            file_argument("early", "FILE", "Collateral fetched with update=early; may be repeated")
-                .long("early")
-                .action(ArgAction::Append),
-        )
-        .arg(
-            flags::option("standard-from", "TIME")
-                .requires("early")
-                .value_parser(clap::value_parser!(Date))
-                .help("Date on which the early collateral becomes the standard one, as announced by Intel"),
-        )
-        .arg(file_argument("manifest", "FILE", "The release manifest").long("manifest").requires("key"))
-        .arg(key_argument().requires("manifest"))
-        .arg(at_argument())
-        .arg(flags::format_argument())
+/// Show the patch level (TCB status) of each quote's platform according to the collateral files that you pass, and
+/// with --manifest whether that manifest accepts the platform.
+#[derive(clap::Args)]
+#[command(
+    after_help = "A platform is refused if its quote fails verification, or if the manifest does not accept it. \
+        Without --manifest, only the status UpToDate is accepted.\n\n\
+        Exit codes: 2 if a platform is refused under --collateral; else 1 if one is refused under \
+        --early, or a --collateral file has expired or expires soon; else 0."
+)]
+pub(super) struct Arguments {
+    /// Quote files.
+    #[arg(required = true)]
+    quote: Vec<PathBuf>,
+    /// Standard collateral; may be repeated.
+    #[arg(long, value_name = "FILE", required = true)]
+    collateral: Vec<PathBuf>,
+    /// Collateral fetched with update=early; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    early: Vec<PathBuf>,
+    /// Date on which the early collateral becomes the standard one, as announced by Intel.
+    #[arg(long, value_name = "TIME", requires = "early")]
+    standard_from: Option<Date>,
+    /// The release manifest.
+    #[arg(long, value_name = "FILE", requires = "key")]
+    manifest: Option<PathBuf>,
+    /// Public release key that must have signed the manifest.
+    #[arg(long, value_name = "HEX", value_parser = digits::parse::<ReleaseKey>, requires = "manifest")]
+    key: Option<ReleaseKey>,
+    #[command(flatten)]
+    at: At,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// # Errors
 /// If a file cannot be read.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let policy = match (matches.get_one::<PathBuf>("manifest"), matches.get_one::<ReleaseKey>("key")) {
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let policy = match (arguments.manifest.as_ref(), arguments.key.as_ref()) {
         (Some(path), Some(key)) => {
             let policy = Policy::new(read_manifest(path)?, key, Date(0));
             Some(policy.context(path.display())?)
         }
         _ => None,
     };
-    let early = matches.contains_id("early").then(|| read_all_collateral(matches, "early")).transpose()?;
+    let now = arguments.at.time();
+    let early =
+        (!arguments.early.is_empty()).then(|| read_all_collateral(&arguments.early, now)).transpose()?;
     let question = Criteria {
         verifier: Verifier::intel(),
-        standard: read_all_collateral(matches, "collateral")?,
+        standard: read_all_collateral(&arguments.collateral, now)?,
         early,
-        standard_from: matches.get_one("standard-from").copied(),
+        standard_from: arguments.standard_from,
         policy,
-        now: time(matches),
+        now,
     };
-    let paths = matches.get_many::<PathBuf>("quote").into_iter().flatten();
-    let quotes = paths.map(|path| Ok((path.display().to_string(), read_quote(path)?)));
+    let quotes = arguments.quote.iter().map(|path| Ok((path.display().to_string(), read_quote(path)?)));
     let answer = question.answer(&quotes.collect::<Result<Vec<_>, CliError>>()?);
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         terminal::raw_to_stdout(&format!("{}\n", answer.value));
     } else {
         terminal::to_stdout(&answer.text);

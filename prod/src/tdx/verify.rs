@@ -1,12 +1,15 @@
 //! `zipnet-tdx verify`: verifies a quote against Intel's root certificate, collateral and a release manifest.
 
-use clap::{ArgAction, ArgGroup, ArgMatches, Command};
+use std::path::PathBuf;
+
+use clap::ArgGroup;
 use serde_json::{Value, json};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
 use zipnet_link::config::parse_peer;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_tdx::measurement::ReportData;
@@ -14,65 +17,60 @@ use zipnet_tdx::policy::Policy;
 use zipnet_tdx::refused::Refused;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
-use super::arguments::{at_argument, file_argument, key_argument, path, time};
 use super::input::{read_all_collateral, read_manifest, read_quote};
 use crate::digits;
 use crate::error::Outcome;
+use crate::tdx::arguments::At;
 
-pub(super) fn command() -> Command {
-    Command::new("verify")
-        .about("Verify that a quote is genuine, that a signed manifest admits its image and platform, and, without \
-             --any-process, that it belongs to the process that you name")
-        .arg(file_argument("quote", "QUOTE", "Quote file: binary, hex, base64 or JSON").required(true))
-        .arg(
-            file_argument(
-                "collateral",
-                "FILE",
-                "Collateral for the quote's platform type (FMSPC); may be repeated",
-            )
-            .long("collateral")
-            .action(ArgAction::Append)
-            .required(true),
-        )
-        .arg(file_argument("manifest", "FILE", "The release manifest").long("manifest").required(true))
-        .arg(key_argument().required(true))
-        .arg(at_argument())
-        .arg(
-            flags::option("floor", "TIME")
-                .value_parser(clap::value_parser!(Date))
-                .help("Latest signed date seen so far; an earlier current time is refused"),
-        )
-        .arg(
-            flags::option("report-data", "HEX")
-                .value_parser(digits::parse::<ReportData>)
-                .help("Expected report data, which binds the quote to a process: 128 hexadecimal digits"),
-        )
-        .arg(
-            flags::option("instance", "NAME")
-                .requires_all(["peer", "boot-key"])
-                .value_parser(instance)
-                .help("Compute the expected report data from this instance name, --peer and --boot-key"),
-        )
-        .arg(
-            flags::option("peer", "PEER")
-                .requires("instance")
-                .conflicts_with_all(["report-data", "any-process"])
-                .value_parser(peer)
-                .help("Peer id of the process"),
-        )
-        .arg(
-            flags::option("boot-key", "HEX")
-                .requires("instance")
-                .conflicts_with_all(["report-data", "any-process"])
-                .value_parser(boot_key)
-                .help("Boot key of the process: 64 hexadecimal digits"),
-        )
-        .arg(
-            flags::switch("any-process")
-                .help("Skip the report data check; the quote then proves nothing about any particular peer"),
-        )
-        .group(ArgGroup::new("whom").args(["report-data", "instance", "any-process"]).required(true))
-        .arg(flags::format_argument())
+/// Verify that a quote is genuine, that a signed manifest admits its image and platform, and, without
+/// --any-process, that it belongs to the process that you name.
+#[derive(clap::Args)]
+#[command(group = ArgGroup::new("whom").args(["report_data", "instance", "any_process"]).required(true))]
+pub(super) struct Arguments {
+    /// Quote file: binary, hex, base64 or JSON.
+    quote: PathBuf,
+    /// Collateral for the quote's platform type (FMSPC); may be repeated.
+    #[arg(long, value_name = "FILE", required = true)]
+    collateral: Vec<PathBuf>,
+    /// The release manifest.
+    #[arg(long, value_name = "FILE")]
+    manifest: PathBuf,
+    /// Public release key that must have signed the manifest.
+    #[arg(long, value_name = "HEX", value_parser = digits::parse::<ReleaseKey>)]
+    key: ReleaseKey,
+    #[command(flatten)]
+    at: At,
+    /// Latest signed date seen so far; an earlier current time is refused.
+    #[arg(long, value_name = "TIME")]
+    floor: Option<Date>,
+    /// Expected report data, which binds the quote to a process: 128 hexadecimal digits.
+    #[arg(long, value_name = "HEX", value_parser = digits::parse::<ReportData>)]
+    report_data: Option<ReportData>,
+    /// Compute the expected report data from this instance name, --peer and --boot-key.
+    #[arg(long, value_name = "NAME", value_parser = instance, requires_all = ["peer", "boot_key"])]
+    instance: Option<Instance>,
+    /// Peer id of the process.
+    #[arg(
+        long,
+        value_parser = peer,
+        requires = "instance",
+        conflicts_with_all = ["report_data", "any_process"]
+    )]
+    peer: Option<PeerId>,
+    /// Boot key of the process: 64 hexadecimal digits.
+    #[arg(
+        long,
+        value_name = "HEX",
+        value_parser = boot_key,
+        requires = "instance",
+        conflicts_with_all = ["report_data", "any_process"]
+    )]
+    boot_key: Option<[u8; 32]>,
+    /// Skip the report data check; the quote then proves nothing about any particular peer.
+    #[arg(long)]
+    any_process: bool,
+    #[command(flatten)]
+    output: Output,
 }
 
 fn instance(text: &str) -> Result<Instance, String> {
@@ -89,50 +87,45 @@ fn boot_key(text: &str) -> Result<[u8; 32], &'static str> {
 
 /// # Errors
 /// If a file cannot be read. A refused quote is not an error, and gives the exit code 1.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let quote = read_quote(path(matches, "quote"))?;
-    let collateral = read_all_collateral(matches, "collateral")?;
-    let manifest = read_manifest(path(matches, "manifest"))?;
-    let key: ReleaseKey = *matches.get_one("key").expect("it is required");
-    let floor = matches.get_one("floor").copied().unwrap_or_default();
-    let now = time(matches);
-    let verdict = Policy::new(manifest, &key, floor).and_then(|policy| {
-        let verifier = Verifier::intel();
-        match expected(matches) {
-            Some(expected) => {
-                let attested = verifier.judge(&quote, &collateral, &policy, &expected, now)?;
-                let shown = shown(attested.genuine(), attested.release(), attested.until(), now);
-                Ok((shown, true))
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let quote = read_quote(&arguments.quote)?;
+    let now = arguments.at.time();
+    let collateral = read_all_collateral(&arguments.collateral, now)?;
+    let manifest = read_manifest(&arguments.manifest)?;
+    let verdict =
+        Policy::new(manifest, &arguments.key, arguments.floor.unwrap_or_default()).and_then(|policy| {
+            let verifier = Verifier::intel();
+            match expected(arguments) {
+                Some(expected) => {
+                    let attested = verifier.judge(&quote, &collateral, &policy, &expected, now)?;
+                    let shown = shown(attested.genuine(), attested.release(), attested.until(), now);
+                    Ok((shown, true))
+                }
+                None => {
+                    policy.check_time(now)?;
+                    let genuine = verifier.examine(&quote, &collateral, now)?;
+                    let (release, until) = policy.check(&genuine, now)?;
+                    Ok((shown(&genuine, &release.label, until, now), false))
+                }
             }
-            None => {
-                policy.check_time(now)?;
-                let genuine = verifier.examine(&quote, &collateral, now)?;
-                let (release, until) = policy.check(&genuine, now)?;
-                Ok((shown(&genuine, &release.label, until, now), false))
-            }
-        }
-    });
+        });
     match verdict {
         Ok((fields, is_bound)) => {
-            print_accepted(matches, &fields, is_bound);
+            print_accepted(arguments, &fields, is_bound);
             Ok(0)
         }
         Err(refused) => {
-            print_refused(matches, &refused);
+            print_refused(arguments, &refused);
             Ok(1)
         }
     }
 }
 
 /// The report data that binds the quote to a process, or `None` with `--any-process`.
-fn expected(matches: &ArgMatches) -> Option<ReportData> {
-    if let Some(digits) = matches.get_one("report-data") {
-        return Some(*digits);
-    }
-    let instance: &Instance = matches.get_one("instance")?;
-    let peer: &PeerId = matches.get_one("peer")?;
-    let boot_key: &[u8; 32] = matches.get_one("boot-key")?;
-    Some(ReportData::of(&instance.id(), peer, boot_key))
+fn expected(arguments: &Arguments) -> Option<ReportData> {
+    let of_process =
+        || Some(ReportData::of(&arguments.instance.as_ref()?.id(), &arguments.peer?, &arguments.boot_key?));
+    arguments.report_data.or_else(of_process)
 }
 
 fn shown(genuine: &Genuine, release: &str, until: Date, now: Date) -> Value {
@@ -152,9 +145,9 @@ fn shown(genuine: &Genuine, release: &str, until: Date, now: Date) -> Value {
     })
 }
 
-fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
+fn print_accepted(arguments: &Arguments, fields: &Value, is_bound: bool) {
     let verdict = if is_bound { "attested" } else { "released" };
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         terminal::raw_to_stdout(&format!("{}\n", json!({ "verdict": verdict, "quote": fields })));
         return;
     }
@@ -172,8 +165,8 @@ fn print_accepted(matches: &ArgMatches, fields: &Value, is_bound: bool) {
     }
 }
 
-fn print_refused(matches: &ArgMatches, refused: &Refused) {
-    if flags::is_json(matches) {
+fn print_refused(arguments: &Arguments, refused: &Refused) {
+    if arguments.output.is_json() {
         terminal::raw_to_stdout(&format!("{}\n", json!({ "verdict": "refused", "refused": refused })));
     } else {
         let (reason, have, need) = (refused.reason(), refused.have(), refused.need());

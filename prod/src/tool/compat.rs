@@ -1,8 +1,7 @@
 //! `zipnet compat`: tells how an instance can be upgraded from one build to another.
 
-use std::path::Path;
+use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::formats::{MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
 use zipnet_process::about::About;
 use zipnet_process::terminal;
@@ -14,35 +13,24 @@ mod source;
 const EXIT_CODES: &str =
     "Exit codes: 0 a rolling upgrade works; 1 it does not work, or compatibility is unknown.";
 
-pub(super) fn command() -> Command {
-    Command::new("compat")
-        .about(
-            "Check whether the formats of two builds allow a rolling upgrade, given their binaries or their \
-             build-info saved as JSON",
-        )
-        .after_help(EXIT_CODES)
-        .arg(
-            Arg::new("old")
-                .required(true)
-                .value_name("OLD")
-                .help("Binary of the old version, or a file with its build-info as JSON"),
-        )
-        .arg(
-            Arg::new("new")
-                .required(true)
-                .value_name("NEW")
-                .help("Binary of the new version, or a file with its build-info as JSON"),
-        )
+/// Check whether the formats of two builds allow a rolling upgrade, given their binaries or their build-info saved
+/// as JSON.
+#[derive(clap::Args)]
+#[command(after_help = EXIT_CODES)]
+pub(super) struct Arguments {
+    /// Binary of the old version, or a file with its build-info as JSON.
+    old: PathBuf,
+    /// Binary of the new version, or a file with its build-info as JSON.
+    new: PathBuf,
 }
 
 /// Compares two binaries, or their saved build-info.
 ///
 /// # Errors
 /// If the build-info of one of them cannot be read.
-pub(super) async fn run(matches: &ArgMatches) -> Outcome {
-    let path = |name: &str| Path::new(matches.get_one::<String>(name).expect("it is required"));
-    let old = source::read(path("old")).await?;
-    let new = source::read(path("new")).await?;
+pub(super) async fn run(arguments: &Arguments) -> Outcome {
+    let old = source::read(&arguments.old).await?;
+    let new = source::read(&arguments.new).await?;
     let comparison = Comparison::of(&old, &new);
     terminal::to_stdout(&(comparison.lines().join("\n") + "\n"));
     Ok(u8::from(comparison.procedure != Procedure::Roll))

@@ -13,5 +13,5 @@ mod files;
 mod layers;
 pub(super) mod rules;
 
-pub(super) use self::commands::{command, init, run};
+pub(super) use self::commands::{Command, init, run};
 pub(super) use self::files::folder::lock_folder_of;

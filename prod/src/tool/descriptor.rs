@@ -18,9 +18,8 @@ pub(super) mod verify;
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::{Arg, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::{Descriptor, Unreadable, parse_statement};
@@ -34,30 +33,27 @@ use crate::files;
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
 pub(super) const FILE: &str = "descriptor.json";
 
-pub(super) fn command() -> Command {
-    Command::new("descriptor")
-        .about("Create and check instance descriptors, and sign and publish operator statements")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(keygen::command())
-        .subcommand(sign::command())
-        .subcommand(create::command())
-        .subcommand(show::command())
-        .subcommand(verify::command())
-        .subcommand(publish::command())
-        .subcommand(history::command())
+/// Create and check instance descriptors, and sign and publish operator statements.
+#[derive(clap::Subcommand)]
+pub(super) enum Command {
+    Keygen(keygen::Arguments),
+    Sign(sign::Arguments),
+    Create(create::Arguments),
+    Show(show::Arguments),
+    Verify(verify::Arguments),
+    Publish(publish::Arguments),
+    History(history::Arguments),
 }
 
-pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    match matches.subcommand() {
-        Some(("keygen", matches)) => keygen::run(matches),
-        Some(("sign", matches)) => sign::run(matches),
-        Some(("create", matches)) => create::run(matches, environment),
-        Some(("show", matches)) => show::run(matches),
-        Some(("verify", matches)) => verify::run(matches),
-        Some(("publish", matches)) => publish::run(matches).await,
-        Some(("history", matches)) => history::run(matches),
-        _ => unreachable!("clap requires one of the commands"),
+pub(super) async fn run(command: &Command, environment: &BTreeMap<String, String>) -> Outcome {
+    match command {
+        Command::Keygen(arguments) => keygen::run(arguments),
+        Command::Sign(arguments) => sign::run(arguments),
+        Command::Create(arguments) => create::run(arguments, environment),
+        Command::Show(arguments) => show::run(arguments),
+        Command::Verify(arguments) => verify::run(arguments),
+        Command::Publish(arguments) => publish::run(arguments).await,
+        Command::History(arguments) => history::run(arguments),
     }
 }
 
@@ -65,18 +61,6 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
 pub(super) fn operators(path: &Path) -> Result<Operators, CliError> {
     let descriptor = read(path, Descriptor::parse)?;
     show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
-}
-
-fn file_argument(name: &'static str, value_name: &'static str) -> Arg {
-    Arg::new(name).value_name(value_name).value_parser(clap::value_parser!(PathBuf))
-}
-
-fn file_option(name: &'static str) -> Arg {
-    file_argument(name, "FILE").long(name)
-}
-
-fn required_path<'a>(matches: &'a ArgMatches, name: &str) -> &'a Path {
-    matches.get_one::<PathBuf>(name).expect("clap requires it")
 }
 
 /// A file of either kind.
@@ -130,8 +114,8 @@ struct Destination<'a>(Option<&'a Path>);
 
 impl<'a> Destination<'a> {
     /// Accepts an existing file only if it is an earlier version of the result, so that a typo cannot destroy a key.
-    fn new(matches: &'a ArgMatches, is_earlier: impl Fn(&Document) -> bool) -> Result<Self, CliError> {
-        let Some(path) = matches.get_one::<PathBuf>("to") else { return Ok(Self(None)) };
+    fn new(to: Option<&'a Path>, is_earlier: impl Fn(&Document) -> bool) -> Result<Self, CliError> {
+        let Some(path) = to else { return Ok(Self(None)) };
         let has_content = match std::fs::metadata(path) {
             Ok(there) => there.is_file() && there.len() > 0,
             Err(reason) if reason.kind() == ErrorKind::NotFound => false,

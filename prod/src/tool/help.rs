@@ -4,7 +4,16 @@
 use clap::Command;
 
 /// The groups of commands, in the order of the help.
-pub(super) type Groups = Vec<(&'static str, Vec<Command>)>;
+const GROUPS: &[(&str, &[&str])] = &[
+    ("Take part", &["join", "publish", "tail"]),
+    ("Try it on this machine", &["local", "bench"]),
+    ("Set up and change an instance", &["init", "deployment", "descriptor", "keys", "compat"]),
+    ("Inspect a running node", &["status", "health", "wait", "nodes", "members", "rounds", "parts", "plan"]),
+    ("Control a running node", &["stop", "leave", "retire", "transfer-leadership", "approve", "refuse"]),
+    ("Manage a state folder", &["backup", "restore", "wipe"]),
+    ("Archive and verify", &["archive", "receipt", "evidence", "audit"]),
+    ("About this program", &["build-info", "completions", "man"]),
+];
 
 /// The commands that `-h` shows, each with a summary that fits in one line of 80 columns.
 const BASIC_COMMANDS: &[(&str, &str)] = &[
@@ -16,14 +25,15 @@ const BASIC_COMMANDS: &[(&str, &str)] = &[
     ("status", "Show the status of a node, and why rounds have stalled"),
 ];
 
-/// Adds the commands. Clap lists all subcommands under one heading, so each group is rendered as a command of its own.
-pub(super) fn grouped(command: Command, groups: Groups) -> Command {
+/// Clap lists all subcommands under one heading, so each group is rendered as a command of its own.
+pub(super) fn grouped(command: Command) -> Command {
     let style = *command.get_styles().get_header();
     let heading = |title: &str| format!("{style}{title}:{style:#}\n");
     let list = |summary: fn(&Command) -> Option<Command>| {
         let mut sections = Vec::new();
-        for (title, commands) in &groups {
-            let summaries = Vec::from_iter(commands.iter().filter_map(summary));
+        for (title, names) in GROUPS {
+            let commands = names.iter().filter_map(|name| command.find_subcommand(name));
+            let summaries = Vec::from_iter(commands.filter_map(summary));
             if !summaries.is_empty() {
                 sections.push(format!("{}  {}", heading(title), rows(summaries)));
             }
@@ -36,11 +46,8 @@ pub(super) fn grouped(command: Command, groups: Groups) -> Command {
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{{before-help}}{options}{{options}}{{after-help}}"
     );
-    command
-        .before_help(list(short_summary))
-        .before_long_help(list(long_summary))
-        .help_template(template)
-        .subcommands(groups.into_iter().flat_map(|(_, commands)| commands))
+    let [short, long] = [short_summary, long_summary].map(list);
+    command.before_help(short).before_long_help(long).help_template(template)
 }
 
 fn short_summary(command: &Command) -> Option<Command> {

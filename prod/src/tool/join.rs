@@ -31,8 +31,9 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::value_parser;
 use zipnet_core::types::instance::{Instance, InstanceError};
+use zipnet_facts::duration::canonical;
 use zipnet_facts::pasted;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_process::{core_dumps, flags, terminal};
@@ -44,17 +45,19 @@ use self::memberships::KnownMembership;
 use self::memory::Memory;
 use self::options::Options;
 use self::page::Page;
-use self::proxy::MemberProxy;
+use self::proxy::{MemberProxy, StoredProxyFlag};
 pub(super) use self::reading::{member_access, member_folders};
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
 use super::deployment::rules::words::fill;
 use super::descriptor::show::announcement;
+use super::descriptor::verify::Fingerprint;
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
+use crate::tool::table::Values;
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";
@@ -62,68 +65,64 @@ pub(super) const FOLDER: &str = "member";
 /// Follows all advice to restart the program, whether or not a message waits.
 pub(super) const DISCARDS: &str = "Restarting zipnet join discards any waiting messages.";
 
-pub(super) fn command() -> Command {
-    let path = || clap::value_parser!(PathBuf);
-    Command::new("join")
-        .about("Run a member's client, and serve a local web page for reading and publishing messages")
-        .after_help(
-            "Once you have joined one instance, `zipnet join` alone starts it. If it runs already, this prints the \
-             address of its page. Keep it running: a member who leaves soon after writing can be identified as the \
-             author.",
-        )
-        .arg(
-            Arg::new("descriptor")
-                .value_name("DESCRIPTOR")
-                .value_parser(path())
-                .help("The instance's descriptor, a file from its operators [default: that of your only membership]"),
-        )
-        .arg(descriptor::verify::fingerprint_flag())
-        .arg(
-            flags::option("instance", "NAME")
-                .value_parser(instance_name)
-                .conflicts_with_all(["descriptor", "fingerprint", "install-service"])
-                .help("For a founding member, before there is a descriptor: create the request, and exit"),
-        )
-        .arg(
-            flags::option("request-to", "FILE")
-                .value_parser(path())
-                .conflicts_with("install-service")
-                .help("Write the request to this file, and exit. The operators know you by the file's name"),
-        )
-        .arg(flags::switch("install-service").help("Keep running in the background, as a systemd user service, or update that service"))
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .value_parser(path())
-                .help("Where the secret is kept [default: ~/.local/state/zipnet/INSTANCE/member]"),
-        )
-        .arg(
-            flags::option("port", "PORT")
-                .value_parser(clap::value_parser!(u16).range(1024..))
-                .help("The page's port on 127.0.0.1 [default: any free port]"),
-        )
-        .arg(
-            flags::duration_option("within")
-                .default_value("1h")
-                .help("How long a message may wait for its outcome"),
-        )
-        .arg(
-            flags::long_duration_option("keep")
-                .help("How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored, and a running program follows it [default: the last choice, also for another instance, or 7d]"),
-        )
-        .arg(proxy::argument())
-        .args(settings::arguments())
+/// Run a member's client, and serve a local web page for reading and publishing messages.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Once you have joined one instance, `zipnet join` alone starts it. If it runs already, this \
+        prints the address of its page. Keep it running: a member who leaves soon after writing can be \
+        identified as the author."
+)]
+pub(super) struct Arguments {
+    // It comes first, because the other fields take their values out of the parsed command line.
+    #[command(flatten)]
+    typed: Options,
+    /// The instance's descriptor, a file from its operators [default: that of your only membership]
+    descriptor: Option<PathBuf>,
+    #[command(flatten)]
+    fingerprint: Fingerprint,
+    /// For a founding member, before there is a descriptor: create the request, and exit.
+    #[arg(
+        long,
+        value_name = "NAME",
+        value_parser = instance_name,
+        conflicts_with_all = ["descriptor", "fingerprint", "install_service"]
+    )]
+    instance: Option<String>,
+    /// Write the request to this file, and exit. The operators know you by the file's name.
+    #[arg(long, value_name = "FILE", conflicts_with = "install_service")]
+    request_to: Option<PathBuf>,
+    /// Keep running in the background, as a systemd user service, or update that service.
+    #[arg(long)]
+    install_service: bool,
+    /// Where the secret is kept [default: ~/.local/state/zipnet/INSTANCE/member]
+    #[arg(long, value_name = "FOLDER")]
+    state_dir: Option<PathBuf>,
+    /// The page's port on 127.0.0.1 [default: any free port]
+    #[arg(long, value_parser = value_parser!(u16).range(1024..))]
+    port: Option<u16>,
+    /// How long a message may wait for its outcome.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "1h")]
+    within: Duration,
+    /// How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored,
+    /// and a running program follows it [default: the last choice, also for another instance, or 7d]
+    #[arg(long, value_name = "TIME", value_parser = flags::long_duration)]
+    keep: Option<Duration>,
+    #[command(flatten)]
+    proxy: Values<StoredProxyFlag>,
+    #[command(flatten)]
+    settings: Values<Settings>,
 }
 
-pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     let asked = signals::termination()?;
     let [source, given, copy] =
-        ["descriptor", "state-dir", "request-to"].map(|name| matches.get_one::<PathBuf>(name));
-    let period = matches.get_one::<Duration>("keep").copied();
-    if let Some(instance) = matches.get_one::<String>("instance") {
+        [&arguments.descriptor, &arguments.state_dir, &arguments.request_to].map(Option::as_ref);
+    let period = arguments.keep;
+    if let Some(instance) = &arguments.instance {
         let locations = Locations::new(environment, instance);
         let path = locations.choose(given, None)?;
         let period = keep::chosen(&path, period, environment)?;
-        request(&locations, &path, instance, matches, environment)?;
+        request(&locations, &path, instance, arguments, environment)?;
         return keep::change(&path, period, environment).await.map(|()| 0);
     }
 
@@ -131,7 +130,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let (source, given) = match source {
         Some(source) => (source.clone(), given.cloned()),
         None => {
-            let folder = resume::folder(given, &Options::read(matches, environment), environment)?;
+            let folder = resume::folder(given, &arguments.typed, environment)?;
             (folder.join(descriptor::FILE), Some(folder))
         }
     };
@@ -143,7 +142,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let locations = Locations::new(environment, instance);
     let path = locations.choose(given, Some(source))?;
 
-    let expected = matches.get_one("fingerprint");
+    let expected = arguments.fingerprint.expected.as_ref();
     let is_known = |it: &KnownMembership| it.folder == memberships::resolved(&path);
     let is_own =
         memberships::all(environment).iter().any(is_known) || service::is_installed(&path, environment);
@@ -156,17 +155,17 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             folder.keep(&descriptor)?;
         }
         keep::change(&path, period, environment).await?;
-        return request(&locations, &path, instance, matches, environment);
+        return request(&locations, &path, instance, arguments, environment);
     }
 
-    let within: Duration = *matches.get_one("within").expect("it has a default");
+    let within = arguments.within;
     if within.is_zero() {
         return Err(CliError::config(["--within must be longer than 0s, or no message could be sent"]));
     }
 
-    let installs = matches.get_flag("install-service");
-    let settings = Settings::read(matches, environment);
-    let proxy = MemberProxy::choose(matches, &path)?;
+    let installs = arguments.install_service;
+    let settings = Settings::read(&arguments.settings, environment);
+    let proxy = MemberProxy::choose(&arguments.proxy, &path)?;
     let mut locked = MemberFolder::lock(&path)?;
     if locked.is_none() && !installs {
         proxy.check_running(&path)?;
@@ -213,7 +212,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         warnings.iter().for_each(|warning| warn(warning));
         // The service knows only the stored period.
         period.store(&path).path_context("failed to store the period in", &path)?;
-        let arguments = [service_arguments(matches, &folder), settings.words()?].concat();
+        let arguments = [service_arguments(arguments, &folder), settings.words()?].concat();
         drop(folder);
         let unit = service::install(peer, &arguments, environment).await?;
         let advice = format!("see why with: journalctl --user --unit {unit}");
@@ -230,7 +229,7 @@ pub(super) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
 
     core_dumps::turn_off().context("failed to turn off core dumps")?;
-    let page = Page::bind(matches.get_one("port").copied().unwrap_or(0)).await?;
+    let page = Page::bind(arguments.port.unwrap_or(0)).await?;
     let address = page.address();
     let is_noted = folder.write_page(&address).inspect_err(|error| warn(&error.to_string())).is_ok();
     show_page(&address);
@@ -260,13 +259,13 @@ fn request(
     locations: &Locations,
     path: &Path,
     instance: &str,
-    matches: &ArgMatches,
+    arguments: &Arguments,
     environment: &BTreeMap<String, String>,
 ) -> Outcome {
-    let copy = matches.get_one::<PathBuf>("request-to");
+    let copy = arguments.request_to.as_ref();
     let folder = MemberFolder::lock(path)?;
-    if proxy::is_given(matches, environment) {
-        let proxy = MemberProxy::choose(matches, path)?;
+    if proxy::is_given(&arguments.proxy, environment) {
+        let proxy = MemberProxy::choose(&arguments.proxy, path)?;
         if folder.is_none() {
             proxy.check_running(path)?;
         }
@@ -311,13 +310,12 @@ async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
 }
 
 /// The arguments of this command besides its settings, with the folder's own copy of the descriptor.
-fn service_arguments(matches: &ArgMatches, folder: &MemberFolder) -> Vec<PathBuf> {
+fn service_arguments(arguments: &Arguments, folder: &MemberFolder) -> Vec<PathBuf> {
     let mut words = vec!["join".into(), folder.descriptor(), "--state-dir".into(), folder.path().to_owned()];
-    for flag in ["port", "within"] {
-        for value in matches.get_raw(flag).into_iter().flatten() {
-            words.extend([format!("--{flag}").into(), value.into()]);
-        }
+    if let Some(port) = arguments.port {
+        words.extend(["--port".into(), port.to_string().into()]);
     }
+    words.extend(["--within".into(), canonical(arguments.within).into()]);
     words
 }
 

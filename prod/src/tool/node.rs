@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use clap::ArgMatches;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use zipnet_core::types::id::Role;
 use zipnet_process::admin;
 use zipnet_transport::addresses::instance_folder;
 
+use self::arguments::{NodeFlags, Query};
 use super::join;
 use crate::error::{CliError, Context as _, bail};
 
@@ -84,12 +84,12 @@ impl Target {
 /// # Errors
 /// As for [`find`].
 pub(super) async fn target(
-    matches: &ArgMatches,
+    query: &Query,
     environment: &BTreeMap<String, String>,
 ) -> Result<Target, NotFound> {
-    match matches.get_one::<String>("endpoint") {
+    match &query.endpoint {
         Some(endpoint) => Ok(Target::Endpoint(endpoint.clone())),
-        None => find(matches, environment).await.map(Target::Folder),
+        None => find(&query.node, environment).await.map(Target::Folder),
     }
 }
 
@@ -98,22 +98,22 @@ pub(super) async fn target(
 /// # Errors
 /// If there is not exactly one such node.
 pub(super) async fn find(
-    matches: &ArgMatches,
+    flags: &NodeFlags,
     environment: &BTreeMap<String, String>,
 ) -> Result<PathBuf, NotFound> {
-    find_role(matches, environment, None).await
+    find_role(flags, environment, None).await
 }
 
 /// Like [`find`], but a search among an instance's nodes considers only this role.
 pub(super) async fn find_role(
-    matches: &ArgMatches,
+    flags: &NodeFlags,
     environment: &BTreeMap<String, String>,
     role: Option<Role>,
 ) -> Result<PathBuf, NotFound> {
-    let Selection { folder, instance } = Selection::read(matches, environment);
+    let Selection { folder, instance } = Selection::read(flags, environment);
     if let Some(folder) = folder {
         refuse_member(&folder).await?;
-        if let Some(instance) = matches.get_one::<String>("instance") {
+        if let Some(instance) = &flags.instance {
             belongs(&folder, instance).await?;
         }
         return Ok(folder);
@@ -158,11 +158,8 @@ async fn refuse_member(folder: &Path) -> Result<(), NotFound> {
 ///
 /// # Errors
 /// If there is not exactly one such folder.
-pub(super) fn folder(
-    matches: &ArgMatches,
-    environment: &BTreeMap<String, String>,
-) -> Result<PathBuf, CliError> {
-    let Selection { folder, instance } = Selection::read(matches, environment);
+pub(super) fn folder(flags: &NodeFlags, environment: &BTreeMap<String, String>) -> Result<PathBuf, CliError> {
+    let Selection { folder, instance } = Selection::read(flags, environment);
     if let Some(folder) = folder {
         return Ok(folder);
     }
@@ -178,13 +175,11 @@ struct Selection {
 
 impl Selection {
     /// `--instance` takes precedence over `ZIPNET_STATE_DIR`.
-    fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Self {
-        let flag = |flag: &str| matches.get_one::<String>(flag).cloned();
+    fn read(flags: &NodeFlags, environment: &BTreeMap<String, String>) -> Self {
         let variable = |name: &str| environment.get(name).filter(|value| !value.is_empty()).cloned();
-        let instance = flag("instance");
-        let folder = flag("state-dir")
-            .or_else(|| if instance.is_some() { None } else { variable("ZIPNET_STATE_DIR") })
-            .map(PathBuf::from);
+        let instance = flags.instance.clone();
+        let inherited = variable("ZIPNET_STATE_DIR").filter(|_| instance.is_none());
+        let folder = flags.state_dir.clone().or(inherited.map(PathBuf::from));
         Self { folder, instance: instance.or_else(|| variable("ZIPNET_INSTANCE")) }
     }
 }

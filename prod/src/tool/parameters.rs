@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches};
+use clap::Arg;
 use zipnet_core::layout::coded::{Code, ROW_BYTES_MAX};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_facts::Variable;
@@ -13,29 +13,42 @@ use zipnet_link::config::{Build, PARAMETER_VARIABLES, read_parameters};
 use zipnet_process::flags;
 
 use crate::error::CliError;
+use crate::tool::table::Table;
 
 /// The sizes that only the slot layout has.
 const SLOT_SIZES: [&str; 3] = [NUM_SLOTS, SLOT_BYTES, TAG_LEN];
 
 /// One flag for each variable, for [`read`].
-pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    variables().map(|variable| argument(variable, node_default(variable)))
+pub(crate) struct NodeDefaults;
+
+impl Table for NodeDefaults {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        variables().map(|variable| argument(variable, node_default(variable)))
+    }
 }
 
 /// The same flags for [`read_for_deployment`].
-pub(super) fn deployment_arguments() -> impl Iterator<Item = Arg> {
-    variables().map(|variable| match variable.name {
-        LAYOUT => argument(variable, "coded, or slots if one of their sizes is given"),
-        ROW_BYTES => {
-            argument(variable, &format!("{}, or more if the messages need it", deployment::row_bytes(0)))
-        }
-        _ => argument(variable, node_default(variable)),
-    })
+pub(crate) struct DeploymentDefaults;
+
+impl Table for DeploymentDefaults {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        variables().map(|variable| match variable.name {
+            LAYOUT => argument(variable, "coded, or slots if one of their sizes is given"),
+            ROW_BYTES => {
+                argument(variable, &format!("{}, or more if the messages need it", deployment::row_bytes(0)))
+            }
+            _ => argument(variable, node_default(variable)),
+        })
+    }
 }
 
-/// The same flags for [`edit`], which has no defaults and reads no variables.
-pub(super) fn edit_arguments() -> impl Iterator<Item = Arg> {
-    variables().map(|it| flags::argument(it).help(it.help))
+/// The same flags for [`edit`], which reads no variables.
+pub(crate) struct NoDefaults;
+
+impl Table for NoDefaults {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        variables().map(|it| flags::argument(it).help(it.help))
+    }
 }
 
 /// Reads the flags, and the variables that they leave unset. The defaults are those of a node without a descriptor.
@@ -43,23 +56,23 @@ pub(super) fn edit_arguments() -> impl Iterator<Item = Arg> {
 /// # Errors
 /// If a value is invalid.
 pub(super) fn read(
-    matches: &ArgMatches,
+    flags: &BTreeMap<String, String>,
     environment: &BTreeMap<String, String>,
 ) -> Result<RoundParams, CliError> {
-    read_parameters(&given(matches, environment), &Build::CURRENT.params).map_err(CliError::config)
+    read_parameters(&given(flags, environment), &Build::CURRENT.params).map_err(CliError::config)
 }
 
 /// Like [`read`], with the defaults of a new deployment: the coded layout, with rows for this load and period.
 pub(super) fn read_for_deployment(
-    matches: &ArgMatches,
+    flags: &BTreeMap<String, String>,
     environment: &BTreeMap<String, String>,
     messages_per_day: u64,
     period: Duration,
 ) -> Result<RoundParams, CliError> {
-    let given = given(matches, environment);
+    let given = given(flags, environment);
     let has_slot_size = SLOT_SIZES.iter().any(|size| given.contains_key(*size));
     if has_slot_size && !given.contains_key(LAYOUT) {
-        return read(matches, environment);
+        return read(flags, environment);
     }
 
     // The rows depend on the message limit, so that is read first, with rows that allow any valid one.
@@ -75,19 +88,22 @@ pub(super) fn read_for_deployment(
 }
 
 /// Like [`read`], for an instance that exists: what no flag names stays as it is.
-pub(super) fn edit(matches: &ArgMatches, current: &RoundParams) -> Result<RoundParams, CliError> {
-    read_parameters(&given(matches, &BTreeMap::new()), current).map_err(CliError::config)
+pub(super) fn edit(flags: &BTreeMap<String, String>, current: &RoundParams) -> Result<RoundParams, CliError> {
+    read_parameters(&given(flags, &BTreeMap::new()), current).map_err(CliError::config)
 }
 
 /// Whether a flag or variable names a layout, or a size that belongs to one.
-pub(super) fn names_layout(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> bool {
-    !given(matches, environment).is_empty()
+pub(super) fn names_layout(flags: &BTreeMap<String, String>, environment: &BTreeMap<String, String>) -> bool {
+    !given(flags, environment).is_empty()
 }
 
 /// The values of the flags, and of the variables that they leave unset. An empty value counts as none.
-fn given(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+fn given(
+    flags: &BTreeMap<String, String>,
+    environment: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
     let settings = PARAMETER_VARIABLES.into_iter().filter_map(|variable| {
-        let value = matches.get_one::<String>(variable).or_else(|| environment.get(variable))?;
+        let value = flags.get(variable).or_else(|| environment.get(variable))?;
         Some((variable.to_owned(), value.clone()))
     });
     settings.filter(|(_, value)| !value.is_empty()).collect()

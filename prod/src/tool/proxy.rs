@@ -3,10 +3,11 @@
 //! Besides the account's choice, a member's folder keeps the proxy with which it last ran. The folder therefore does not
 //! connect directly in another account, or under release 0.1.4, which knows only that file.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgMatches};
+use clap::Arg;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
 use zipnet_link::config::{ConfigError, ProxyChoice, ProxySettings};
@@ -17,19 +18,27 @@ use zipnet_transport::proxy::{self, COPY};
 use super::deployment::rules::words::fill;
 use super::join::member_folders;
 use crate::error::CliError;
+use crate::tool::table::Table;
 
 /// The flag of a command that does not store its choice.
-pub(super) fn argument() -> Arg {
-    flags::argument(Variable::named(PROXY).expect("it is in the table")).help(
+pub(crate) struct ProxyFlag;
+
+impl Table for ProxyFlag {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        [flags::argument(Variable::named(PROXY).expect("it is in the table")).help(
         "Connect only through this proxy, or directly with `none` [default: that of ZIPNET_PROXY, all_proxy or the last \
          zipnet join]",
-    )
+    )].into_iter()
+    }
 }
 
-/// Chooses for a command with the flag of [`argument`]. `folder` has the key with which it dials.
-pub(super) fn choose(matches: &ArgMatches, folder: Option<&Path>) -> Result<ProxyChoice, CliError> {
+/// Chooses for a command with the flag [`ProxyFlag`]. `folder` has the key with which it dials.
+pub(super) fn choose(
+    flags: &BTreeMap<String, String>,
+    folder: Option<&Path>,
+) -> Result<ProxyChoice, CliError> {
     let refuse = |text: String| CliError::config([fill(&text, "error: ", "").trim_start_matches("error: ")]);
-    let explicit = matches.get_one::<String>(PROXY).map(|text| text.parse()).transpose();
+    let explicit = flags.get(PROXY).map(|text| text.parse()).transpose();
     let explicit =
         explicit.map_err(|mistake: ConfigError| refuse(mistake.to_string().replace(PROXY, "--proxy")))?;
 

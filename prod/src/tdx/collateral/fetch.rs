@@ -5,8 +5,9 @@ use std::fs::{self, Permissions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::{ArgGroup, ArgMatches, Command};
+use clap::ArgGroup;
 use zipnet_input::Replacement;
 use zipnet_process::{flags, terminal};
 use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
@@ -18,91 +19,83 @@ use self::http::Client;
 use self::pcs::{Request, Service};
 use crate::digits;
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tdx::arguments::{at_argument, file_argument, path, time};
+use crate::tdx::arguments::At;
 use crate::tdx::input::{read_collateral, read_quote};
 
 mod http;
 mod pcs;
 
-pub(super) fn command() -> Command {
-    Command::new("fetch")
-        .about(
-            "Download collateral from Intel's service (PCS) or a cache of it (PCCS), verify it, and write each \
-             file atomically, unless the download is older than what the file holds",
-        )
-        .after_help(
-            "A file is replaced only by valid collateral that is not older. Otherwise it is kept, and the exit \
-             code is 1. HTTPS_PROXY and NO_PROXY are honored.",
-        )
-        .arg(
-            flags::option("fmspc", "HEX")
-                .value_parser(digits::parse::<Fmspc>)
-                .requires("to")
-                .help("Platform type: 12 hexadecimal digits"),
-        )
-        .arg(
-            flags::option("ca", "CA")
-                .value_parser([PckCa::Platform.name(), PckCa::Processor.name()])
-                .conflicts_with_all(["quote", "refresh"])
-                .help("CA that issues the platform's PCK certificates [default: platform]"),
-        )
-        .arg(file_argument("quote", "FILE", "Take FMSPC and CA from this quote").long("quote").requires("to"))
-        .arg(
-            file_argument("refresh", "FOLDER", "Fetch every *.json of this folder again, early*.json as early")
-                .long("refresh")
-                .conflicts_with("to"),
-        )
-        .group(ArgGroup::new("platform").args(["fmspc", "quote", "refresh"]).required(true))
-        .arg(file_argument("to", "PATH", "File to write, or a folder for [early-]FMSPC.json").long("to"))
-        .arg(flags::switch("early").help("Fetch the early collateral (update=early)"))
-        .arg(
-            flags::option("from", "URL")
-                .value_parser(http::url)
-                .default_value(pcs::INTEL)
-                .help("Address of Intel's PCS or of a PCCS"),
-        )
-        .arg(
-            flags::option("root-crl", "URL")
-                .value_parser(http::url)
-                .help("Address of the root CA's CRL [default: the PCCS's, or Intel's for Intel's PCS]"),
-        )
-        .arg(
-            file_argument("tls-ca", "FILE", "Trust these CA certificates (PEM) instead of the system's")
-                .long("tls-ca"),
-        )
-        .arg(
-            flags::switch("tls-insecure")
-                .conflicts_with("tls-ca")
-                .help("Accept any TLS certificate, such as a PCCS's self-signed one; collateral is still verified"),
-        )
-        .arg(flags::duration_option("timeout").default_value("30s").help("Time limit for each request"))
-        .arg(at_argument())
+/// Download collateral from Intel's service (PCS) or a cache of it (PCCS), verify it, and write each file
+/// atomically, unless the download is older than what the file holds.
+#[derive(clap::Args)]
+#[command(
+    group = ArgGroup::new("platform").args(["fmspc", "quote", "refresh"]).required(true),
+    after_help = "A file is replaced only by valid collateral that is not older. Otherwise it is kept, and the \
+        exit code is 1. HTTPS_PROXY and NO_PROXY are honored."
+)]
+pub(super) struct Arguments {
+    /// Platform type: 12 hexadecimal digits.
+    #[arg(long, value_name = "HEX", value_parser = digits::parse::<Fmspc>, requires = "to")]
+    fmspc: Option<Fmspc>,
+    /// CA that issues the platform's PCK certificates [default: platform]
+    #[arg(
+        long,
+        value_parser = [PckCa::Platform.name(), PckCa::Processor.name()],
+        conflicts_with_all = ["quote", "refresh"]
+    )]
+    ca: Option<String>,
+    /// Take FMSPC and CA from this quote.
+    #[arg(long, value_name = "FILE", requires = "to")]
+    quote: Option<PathBuf>,
+    /// Fetch every *.json of this folder again, early*.json as early.
+    #[arg(long, value_name = "FOLDER", conflicts_with = "to")]
+    refresh: Option<PathBuf>,
+    /// File to write, or a folder for [early-]FMSPC.json.
+    #[arg(long, value_name = "PATH")]
+    to: Option<PathBuf>,
+    /// Fetch the early collateral (update=early).
+    #[arg(long)]
+    early: bool,
+    /// Address of Intel's PCS or of a PCCS.
+    #[arg(long, value_name = "URL", value_parser = http::url, default_value = pcs::INTEL)]
+    from: String,
+    /// Address of the root CA's CRL [default: the PCCS's, or Intel's for Intel's PCS]
+    #[arg(long, value_name = "URL", value_parser = http::url)]
+    root_crl: Option<String>,
+    /// Trust these CA certificates (PEM) instead of the system's.
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Accept any TLS certificate, such as a PCCS's self-signed one; collateral is still verified.
+    #[arg(long, conflicts_with = "tls_ca")]
+    tls_insecure: bool,
+    /// Time limit for each request.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "30s")]
+    timeout: Duration,
+    #[command(flatten)]
+    at: At,
 }
 
 /// Fetches one file, or all files of a folder. A failure for one file does not stop the others.
 ///
 /// # Errors
 /// If the quote, the folder or the CA certificates cannot be read.
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let early = matches.get_flag("early");
-    let files = match matches.get_one::<PathBuf>("refresh") {
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let early = arguments.early;
+    let files = match &arguments.refresh {
         Some(folder) => files_of(folder, early)?,
         None => {
-            let request = request(matches, early)?;
-            vec![(target(path(matches, "to"), request), Ok(request))]
+            let request = request(arguments, early)?;
+            let to = arguments.to.as_ref().expect("clap requires it without --refresh");
+            vec![(target(to, request), Ok(request))]
         }
     };
-    let from: &String = matches.get_one("from").expect("it has a default");
-    let client = Client::new(
-        matches.get_one::<PathBuf>("tls-ca").map(PathBuf::as_path),
-        matches.get_flag("tls-insecure"),
-        *matches.get_one("timeout").expect("it has a default"),
-    )?;
-    let service = Service::new(client, from, matches.get_one("root-crl").cloned());
+
+    let client = Client::new(arguments.tls_ca.as_deref(), arguments.tls_insecure, arguments.timeout)?;
+    let service = Service::new(client, &arguments.from, arguments.root_crl.clone());
     let (mut downloads, mut code) = (BTreeMap::new(), 0);
     for (path, request) in files {
         let updated = request.and_then(|request| {
-            let download = downloads.entry(request).or_insert_with(|| download(&service, request, matches));
+            let download = downloads.entry(request).or_insert_with(|| download(&service, request, arguments));
             let (text, collateral) = download.as_ref().map_err(ToString::to_string)?;
             let outcome = update(&path, text, collateral)?;
             let (name, number) = (path.display(), collateral.evaluation_number());
@@ -112,7 +105,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
                     "warning: nodes enforce {name}, because it is not named early*"
                 ));
             }
-            if collateral.standing(time(matches)) == Validity::Soon {
+            if collateral.standing(arguments.at.time()) == Validity::Soon {
                 terminal::to_stderr(&format!("warning: {name} expires soon: see `zipnet-tdx collateral`"));
             }
             Ok(())
@@ -125,14 +118,13 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     Ok(code)
 }
 
-fn request(matches: &ArgMatches, early: bool) -> Result<Request, CliError> {
-    let (fmspc, ca) = match matches.get_one::<PathBuf>("quote") {
+fn request(arguments: &Arguments, early: bool) -> Result<Request, CliError> {
+    let (fmspc, ca) = match &arguments.quote {
         Some(path) => platform_of(&read_quote(path)?).context(path.display())?,
         None => {
-            let is_processor =
-                matches.get_one::<String>("ca").is_some_and(|ca| ca == PckCa::Processor.name());
+            let is_processor = arguments.ca.as_ref().is_some_and(|ca| ca == PckCa::Processor.name());
             let ca = if is_processor { PckCa::Processor } else { PckCa::Platform };
-            (*matches.get_one("fmspc").expect("its group is required"), ca)
+            (arguments.fmspc.expect("its group is required"), ca)
         }
     };
     Ok(Request { fmspc, ca, early })
@@ -185,14 +177,14 @@ fn existing(path: &Path) -> Result<Option<Collateral>, CliError> {
 fn download(
     service: &Service,
     request: Request,
-    matches: &ArgMatches,
+    arguments: &Arguments,
 ) -> Result<(String, Verified), CliError> {
     let text = service.collateral(request)?;
     let collateral = Collateral::from_json(&text).failed_to()?;
     let collateral = Verifier::intel()
         .verify_collateral(collateral)
         // The clock is read after the download, because Intel may sign while it answers.
-        .and_then(|verified| verified.check_dates(time(matches)).map(|()| verified))
+        .and_then(|verified| verified.check_dates(arguments.at.time()).map(|()| verified))
         .context("the download is refused")?;
     if (collateral.fmspc(), collateral.ca()) != (request.fmspc, Some(request.ca)) {
         let (fmspc, ca) = (collateral.fmspc(), collateral.ca().map_or("unknown", PckCa::name));

@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 use std::{fs, io};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::value_parser;
 use tokio::net::UnixListener;
 use tokio::process::{Child, Command as Process};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -19,8 +19,7 @@ use zipnet_world::disk::Folder;
 use self::host_folder::HostFolder;
 use self::qemu::{QEMU, Wiring};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tdx::arguments::{file_argument, path};
-use crate::tdx::quote_service;
+use crate::tdx::quote_service::{self, ServiceFlag};
 
 mod host_folder;
 mod legacy;
@@ -30,70 +29,52 @@ mod session;
 /// How long a guest may take to unmount its disk and end.
 const POWER_OFF_WITHIN: Duration = Duration::from_secs(20);
 
-pub(super) fn command() -> Command {
-    let long = |name, value, help| file_argument(name, value, help).long(name);
-    Command::new("boot")
-        .about("Run an image in QEMU until its node exits, and pass on the node's exit code if the guest reports one")
-        .after_help("The first SIGTERM or SIGINT stops the node gracefully. The second cuts the power.")
-        .arg(file_argument("image", "FOLDER", "Output folder of `image build`").required(true))
-        .arg(
-            long(
-                "host",
-                "FOLDER",
-                "Files for the guest: node.env, network, secrets; a new manifest or collateral reaches the \
-                 running guest",
-            )
-            .required(true),
-        )
-        .arg(long(
-            "state",
-            "FILE",
-            "State disk with an ext4 file system; without it, the state is lost at shutdown",
-        ))
-        .arg(long(
-            "state-dir",
-            "FOLDER",
-            "Offer the node to `zipnet --state-dir FOLDER`, and save its audit logs and quote.bin there",
-        ))
-        .arg(
-            flags::switch("emulated")
-                .help("Boot an emulated machine instead of a trust domain; this gives no protection"),
-        )
-        .arg(quote_service::argument().conflicts_with("emulated"))
-        .arg(
-            flags::option("netdev", "BACKEND")
-                .default_value("user")
-                .help("Network backend, as for QEMU's -netdev"),
-        )
-        .arg(flags::option("memory", "SIZE").default_value("2G").help("Memory size of the guest"))
-        .arg(
-            flags::option("cpus", "N")
-                .default_value("1")
-                .value_parser(clap::value_parser!(u8).range(1..))
-                .help("Processors of the guest"),
-        )
-        .arg(
-            flags::duration_option("within")
-                .default_value("5m")
-                .help("Give up if the guest has not booted after this time"),
-        )
-        .arg(
-            Arg::new("more")
-                .value_name("ARGUMENT")
-                .action(ArgAction::Append)
-                .last(true)
-                .help("Extra arguments for QEMU"),
-        )
+/// Run an image in QEMU until its node exits, and pass on the node's exit code if the guest reports one.
+#[derive(clap::Args)]
+#[command(after_help = "The first SIGTERM or SIGINT stops the node gracefully. The second cuts the power.")]
+pub(crate) struct Arguments {
+    /// Output folder of `image build`.
+    #[arg(value_name = "FOLDER")]
+    image: PathBuf,
+    /// Files for the guest: node.env, network, secrets; a new manifest or collateral reaches the running guest.
+    #[arg(long, value_name = "FOLDER")]
+    host: PathBuf,
+    /// State disk with an ext4 file system; without it, the state is lost at shutdown.
+    #[arg(long, value_name = "FILE")]
+    state: Option<PathBuf>,
+    /// Offer the node to `zipnet --state-dir FOLDER`, and save its audit logs and quote.bin there.
+    #[arg(long, value_name = "FOLDER")]
+    state_dir: Option<PathBuf>,
+    /// Boot an emulated machine instead of a trust domain; this gives no protection.
+    #[arg(long, conflicts_with = "quote_service")]
+    emulated: bool,
+    #[command(flatten)]
+    service: ServiceFlag,
+    /// Network backend, as for QEMU's -netdev.
+    #[arg(long, value_name = "BACKEND", default_value = "user")]
+    netdev: String,
+    /// Memory size of the guest.
+    #[arg(long, value_name = "SIZE", default_value = "2G")]
+    memory: String,
+    /// Processors of the guest.
+    #[arg(long, value_name = "N", default_value = "1", value_parser = value_parser!(u8).range(1..))]
+    cpus: u8,
+    /// Give up if the guest has not booted after this time.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "5m")]
+    within: Duration,
+    /// Extra arguments for QEMU.
+    #[arg(value_name = "ARGUMENT", last = true)]
+    more: Vec<String>,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let image = path(matches, "image").join("image.efi");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let image = arguments.image.join("image.efi");
     let has_channel = has_channel(&fs::read(&image).path_context("failed to read", &image)?);
-    let host = HostFolder::open(path(matches, "host"))?;
-    if let Some(disk) = matches.get_one::<PathBuf>("state") {
+    let host = HostFolder::open(&arguments.host)?;
+    if let Some(disk) = &arguments.state {
         check_disk(disk)?;
     }
-    let state_dir = matches.get_one::<PathBuf>("state-dir");
+    let state_dir = arguments.state_dir.as_ref();
     if state_dir.is_some() && !has_channel {
         terminal::to_stderr(
             "warning: this image has no control channel, so zipnet commands cannot reach it: rebuild it",
@@ -105,10 +86,10 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         let folder = state_dir.map(|path| Folder::open(path)).transpose();
         let folder = folder
             .map_err(|reason| format!("failed to {reason}").replace("ZIPNET_STATE_DIR", "--state-dir"))?;
-        let service = (!matches.get_flag("emulated")).then(|| find_quote_service(matches)).transpose()?;
+        let service = (!arguments.emulated).then(|| find_quote_service(arguments)).transpose()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.context("failed to start a runtime")?.block_on(async {
-            let machine = Machine { matches, service };
+            let machine = Machine { arguments, service };
             if has_channel {
                 run_with_channel(&machine, host, folder.as_ref().map(Folder::path)).await
             } else {
@@ -137,8 +118,8 @@ fn check_disk(path: &Path) -> Result<(), CliError> {
 }
 
 /// An address that the operator chose is used even if nothing listens there yet.
-fn find_quote_service(matches: &ArgMatches) -> Result<Service, CliError> {
-    let Some(chosen) = quote_service::chosen(matches) else {
+fn find_quote_service(arguments: &Arguments) -> Result<Service, CliError> {
+    let Some(chosen) = &arguments.service.quote_service else {
         return quote_service::find(quote_service::usual())
             .context("failed to find the quote service")
             .advice("start qgsd, or pass --quote-service");
@@ -151,7 +132,7 @@ fn find_quote_service(matches: &ArgMatches) -> Result<Service, CliError> {
 
 /// A virtual machine to start.
 struct Machine<'a> {
-    matches: &'a ArgMatches,
+    arguments: &'a Arguments,
     /// `None` for an emulated machine.
     service: Option<Service>,
 }
@@ -159,7 +140,7 @@ struct Machine<'a> {
 impl Machine<'_> {
     fn start(&self, wiring: &Wiring<'_>) -> Result<Child, CliError> {
         Process::new(QEMU)
-            .args(qemu::arguments(self.matches, self.service.as_ref(), wiring))
+            .args(qemu::arguments(self.arguments, self.service.as_ref(), wiring))
             .stdin(Stdio::null())
             // Ctrl-C at a terminal must reach only this process.
             .process_group(0)
@@ -191,7 +172,7 @@ async fn run_with_channel(machine: &Machine<'_>, host: HostFolder, state_dir: Op
     let listener = UnixListener::bind(&socket)?;
     let mut qemu = machine.start(&Wiring::Channel(&socket))?;
     terminal::to_stderr("booting the guest");
-    let within: Duration = *machine.matches.get_one("within").expect("it has a default");
+    let within = machine.arguments.within;
     let connecting = async { Guest::connect(listener.accept().await?.0).await };
     let ended = async {
         let guest = tokio::select! {

@@ -1,9 +1,8 @@
 //! `zipnet-tdx image build`: builds an image and writes its measurements beside it.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use serde_json::json;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::STATE_DIR;
@@ -16,7 +15,6 @@ use zipnet_transport::attestation::now;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
-use crate::tdx::arguments::{file_argument, path};
 use crate::tdx::input::{read, read_text};
 use crate::tdx::text::line;
 
@@ -38,32 +36,26 @@ Options of the recipe:
   --argument WORD    A measured argument of the program; may be repeated
   --init PROGRAM     Use this zipnet-init instead of building it";
 
-pub(super) fn command() -> Command {
-    Command::new("build")
-        .about(
-            "Build a server or client image and compute its MR_TD; run this at the root of a source checkout",
-        )
-        .arg(Arg::new("role").value_name("ROLE").value_parser(["server", "client"]).required(true))
-        .arg(file_argument("image", "FOLDER", "Output folder").required(true))
-        .arg(
-            Arg::new("more")
-                .value_name("ARGUMENT")
-                .action(ArgAction::Append)
-                .trailing_var_arg(true)
-                .allow_hyphen_values(true)
-                .help("Options of the recipe, which are listed below"),
-        )
-        .after_help(RECIPE_OPTIONS)
+/// Build a server or client image and compute its MR_TD; run this at the root of a source checkout.
+#[derive(clap::Args)]
+#[command(after_help = RECIPE_OPTIONS)]
+pub(crate) struct Arguments {
+    #[arg(value_parser = ["server", "client"])]
+    role: String,
+    /// Output folder.
+    #[arg(value_name = "FOLDER")]
+    image: PathBuf,
+    /// Options of the recipe, which are listed below.
+    #[arg(value_name = "ARGUMENT", trailing_var_arg = true, allow_hyphen_values = true)]
+    more: Vec<String>,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
+pub(super) fn run(arguments: &Arguments) -> Outcome {
     if !Path::new(RECIPE).exists() {
         bail!("{RECIPE} is missing: build images in a source checkout");
     }
-    let role = matches.get_one::<String>("role").expect("it is required");
-    let folder = path(matches, "image");
-    let more = matches.get_many::<String>("more").into_iter().flatten();
-    if let Some(settings) = more.clone().skip_while(|word| *word != "--settings").nth(1) {
+    let Arguments { role, image: folder, more } = arguments;
+    if let Some(settings) = more.iter().skip_while(|word| *word != "--settings").nth(1) {
         check_settings(&read_text(Path::new(settings), SETTINGS_BYTES_MAX)?).context(settings)?;
     }
     let built = std::process::Command::new(RECIPE).arg(role).arg(folder).args(more).status();

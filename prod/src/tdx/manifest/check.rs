@@ -2,35 +2,36 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgMatches, Command};
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_transport::attestation;
 
-use super::{manifest_argument, standing};
+use super::standing;
+use crate::digits;
 use crate::error::Outcome;
-use crate::tdx::arguments::{at_argument, file_argument, key_argument, path, time};
+use crate::tdx::arguments::At;
 use crate::tdx::input::read_manifest;
 
-pub(super) fn command() -> Command {
-    Command::new("check")
-        .about(
-            "Check that a manifest is signed by the given release key, and admits at least one image now or \
-             at a given time",
-        )
-        .arg(manifest_argument())
-        .arg(key_argument().required(true))
-        .arg(
-            file_argument("after", "FILE", "The previous manifest, which must have a lower number")
-                .long("after"),
-        )
-        .arg(at_argument())
+/// Check that a manifest is signed by the given release key, and admits at least one image now or at a given time.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Manifest file.
+    #[arg(value_name = "FILE")]
+    manifest: PathBuf,
+    /// Public release key that must have signed the manifest.
+    #[arg(long, value_name = "HEX", value_parser = digits::parse::<ReleaseKey>)]
+    key: ReleaseKey,
+    /// The previous manifest, which must have a lower number.
+    #[arg(long, value_name = "FILE")]
+    after: Option<PathBuf>,
+    #[command(flatten)]
+    at: At,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let signed = read_manifest(path(matches, "manifest"))?;
-    let key: ReleaseKey = *matches.get_one("key").expect("it is required");
-    let now = time(matches);
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let signed = read_manifest(&arguments.manifest)?;
+    let key = arguments.key;
+    let now = arguments.at.time();
     let manifest = match signed.open(&key) {
         Ok(manifest) => manifest,
         Err(refused) => {
@@ -46,7 +47,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         ));
         return Ok(1);
     }
-    if let Some(path) = matches.get_one::<PathBuf>("after") {
+    if let Some(path) = &arguments.after {
         let older = read_manifest(path)?.unproven().number;
         if manifest.number <= older {
             terminal::to_stdout(&format!(

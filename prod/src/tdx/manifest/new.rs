@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgAction, ArgMatches, Command};
 use serde::de::DeserializeOwned;
 use zipnet_facts::pasted;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::firmware::Order;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, Manifest, Release, SignedManifest};
@@ -14,62 +13,62 @@ use zipnet_tdx::measurement::{Measurement, NoDigits};
 use zipnet_tdx::quote::Quote;
 use zipnet_tdx::tcb::Status;
 use zipnet_tdx::uki::Registers;
+use zipnet_transport::attestation::now;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tdx::arguments::{at_argument, file_argument, time};
 use crate::tdx::input::{MALFORMED_QUOTE, read_manifest, read_quote, read_text};
 
 /// Labels and their MR_TD values.
 type Labelled = Vec<(String, Measurement)>;
 
-pub(super) fn command() -> Command {
-    let date = |name: &'static str, help: &'static str| {
-        flags::option(name, "TIME").value_parser(clap::value_parser!(Date)).help(help)
-    };
-    Command::new("new")
-        .about("Print an unsigned manifest, ready to edit and sign")
-        .arg(file_argument("from", "FILE", "Start from this manifest and increment its number").long("from"))
-        .arg(
-            flags::option("release", "LABEL=MR_TD")
-                .action(ArgAction::Append)
-                .requires_all(["not-before", "not-after"])
-                .value_parser(release)
-                .help("Admit an image by 96 hex digits, or by both lines of its mrtd.hex; may be repeated"),
-        )
-        .arg(
-            file_argument(
-                "releases",
-                "FILE",
-                "Admit an image by its folder or releases.json from `image build`; may be repeated",
-            )
-            .long("releases")
-            .action(ArgAction::Append),
-        )
-        .arg(date("not-before", "Start of the validity period of --release and --releases"))
-        .arg(date("not-after", "End of the validity period of --release and --releases"))
-        .arg(flags::option("drop", "IMAGE").action(ArgAction::Append).requires("from").help(
-            "Remove an image, given by its folder, releases.json, mrtd.hex, MR_TD or label; may be repeated",
-        ))
-        .arg(flags::option("rtmr0", "QUOTE|[LABEL=]HEX").action(ArgAction::Append).help(
-            "Add an accepted RTMR0 value to an image; may be repeated. A quote file is not verified: take it on \
-             a host that you trust",
-        ))
-        .arg(flags::switch("pin-registers").requires("releases").help(
-            "Also pin RTMR1 and RTMR2 from the registers.json beside each releases.json. These predictions are \
-             unconfirmed on TDX hardware: compare them with `quote show` first",
-        ))
-        .arg(date("grace-until", "Accept platforms with status OutOfDate until this time; replaces grace_days"))
-        .arg(
-            flags::option("evaluation-number-min", "N")
-                .value_parser(clap::value_parser!(u32))
-                .help("Minimum TCB evaluation number of collateral [default: 0, or the value in --from]"),
-        )
-        .arg(at_argument().help("Creation time of the manifest [default: now]"))
+/// Print an unsigned manifest, ready to edit and sign.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Start from this manifest and increment its number.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// Admit an image by 96 hex digits, or by both lines of its mrtd.hex; may be repeated.
+    #[arg(
+        long,
+        value_name = "LABEL=MR_TD",
+        value_parser = release,
+        requires_all = ["not_before", "not_after"]
+    )]
+    release: Vec<Labelled>,
+    /// Admit an image by its folder or releases.json from `image build`; may be repeated.
+    #[arg(long, value_name = "FILE")]
+    releases: Vec<PathBuf>,
+    /// Start of the validity period of --release and --releases.
+    #[arg(long, value_name = "TIME")]
+    not_before: Option<Date>,
+    /// End of the validity period of --release and --releases.
+    #[arg(long, value_name = "TIME")]
+    not_after: Option<Date>,
+    /// Remove an image, given by its folder, releases.json, mrtd.hex, MR_TD or label; may be repeated.
+    #[arg(long, value_name = "IMAGE", requires = "from")]
+    drop: Vec<String>,
+    /// Add an accepted RTMR0 value to an image; may be repeated. A quote file is not verified: take it on a host
+    /// that you trust.
+    #[arg(long, value_name = "QUOTE|[LABEL=]HEX")]
+    rtmr0: Vec<String>,
+    /// Also pin RTMR1 and RTMR2 from the registers.json beside each releases.json. These predictions are
+    /// unconfirmed on TDX hardware: compare them with `quote show` first.
+    #[arg(long, requires = "releases")]
+    pin_registers: bool,
+    /// Accept platforms with status OutOfDate until this time; replaces grace_days.
+    #[arg(long, value_name = "TIME")]
+    grace_until: Option<Date>,
+    /// Minimum TCB evaluation number of collateral [default: 0, or the value in --from]
+    #[arg(long, value_name = "N")]
+    evaluation_number_min: Option<u32>,
+    /// Creation time of the manifest [default: now]
+    #[arg(long, value_name = "TIME")]
+    at: Option<Date>,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let issued = time(matches);
-    let mut manifest = match matches.get_one::<PathBuf>("from") {
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let issued = arguments.at.unwrap_or_else(now);
+    let mut manifest = match &arguments.from {
         None => Manifest { accepted_statuses: vec![Status::UpToDate], ..Manifest::new(1, issued) },
         Some(path) => {
             let older = read_manifest(path)?.unproven().clone();
@@ -80,22 +79,22 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             Manifest { number, issued, ..older }
         }
     };
-    let arguments = |name| matches.get_many::<String>(name).into_iter().flatten();
+
     let mut dropped = BTreeSet::new();
-    for image in arguments("drop") {
+    for image in &arguments.drop {
         dropped.extend(to_drop(&manifest.releases, image)?);
     }
     let mut notes = Vec::new();
     for index in dropped.into_iter().rev() {
         notes.insert(0, format!("dropped {}", manifest.releases.remove(index).label));
     }
-    let added = added(matches)?;
+    let added = added(arguments)?;
     let count = added.len();
-    add(&mut manifest.releases, added, matches.get_flag("pin-registers"));
-    for argument in arguments("rtmr0") {
+    add(&mut manifest.releases, added, arguments.pin_registers);
+    for argument in &arguments.rtmr0 {
         pin_rtmr0(&mut manifest.releases, count, argument)?;
     }
-    if let Some(end) = matches.get_one::<Date>("grace-until") {
+    if let Some(end) = &arguments.grace_until {
         if *end < issued {
             notes.push(format!("warning: the grace period has already ended, on {end}"));
         }
@@ -104,7 +103,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
             manifest.accepted_statuses.push(Status::OutOfDate);
         }
     }
-    if let Some(number) = matches.get_one("evaluation-number-min") {
+    if let Some(number) = &arguments.evaluation_number_min {
         manifest.evaluation_number_min = *number;
     }
     notes.extend(warnings(&manifest.releases));
@@ -117,21 +116,21 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
 }
 
 /// The releases of `--release` and `--releases`.
-fn added(matches: &ArgMatches) -> Result<Vec<Release>, CliError> {
+fn added(arguments: &Arguments) -> Result<Vec<Release>, CliError> {
     let mut added = Vec::new();
-    let dates = ["not-before", "not-after"].map(|name| matches.get_one::<Date>(name).copied());
+    let dates = [arguments.not_before, arguments.not_after];
     if let [Some(not_before), Some(not_after)] = dates {
-        let values = matches.get_many::<Labelled>("release").into_iter().flatten().flatten();
+        let values = arguments.release.iter().flatten();
         added.extend(values.map(|(label, mr_td)| Release::new(label.clone(), *mr_td, not_before, not_after)));
     }
-    for path in matches.get_many::<PathBuf>("releases").into_iter().flatten() {
+    for path in &arguments.releases {
         let path = if path.is_dir() { path.join("releases.json") } else { path.clone() };
         let mut releases: Vec<Release> = read_json(&path, "releases")?;
         for release in &mut releases {
             release.not_before = dates[0].unwrap_or(release.not_before);
             release.not_after = dates[1].unwrap_or(release.not_after);
         }
-        if matches.get_flag("pin-registers") {
+        if arguments.pin_registers {
             let Registers { rtmr1, rtmr2 } = read_json(&path.with_file_name("registers.json"), "registers")?;
             for release in &mut releases {
                 (release.rtmr1, release.rtmr2) = (Some(rtmr1), Some(rtmr2));

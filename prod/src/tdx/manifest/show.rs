@@ -1,30 +1,36 @@
 //! `zipnet-tdx manifest show`: prints what a manifest admits at a given time.
 
-use clap::{ArgMatches, Command};
-use serde_json::json;
-use zipnet_process::{flags, terminal};
+use std::path::PathBuf;
 
-use super::{manifest_argument, standing};
+use serde_json::json;
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
+
+use super::standing;
 use crate::error::Outcome;
-use crate::tdx::arguments::{at_argument, path, time};
+use crate::tdx::arguments::At;
 use crate::tdx::input::read_manifest;
 use crate::tdx::text::line;
 
-pub(super) fn command() -> Command {
-    Command::new("show")
-        .about("Show what a manifest admits now or at a given time, and which key, if any, has signed it")
-        .arg(manifest_argument())
-        .arg(at_argument())
-        .arg(flags::format_argument())
+/// Show what a manifest admits now or at a given time, and which key, if any, has signed it.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Manifest file.
+    #[arg(value_name = "FILE")]
+    manifest: PathBuf,
+    #[command(flatten)]
+    at: At,
+    #[command(flatten)]
+    output: Output,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let signed = read_manifest(path(matches, "manifest"))?;
-    let (manifest, now) = (signed.unproven(), time(matches));
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let signed = read_manifest(&arguments.manifest)?;
+    let (manifest, now) = (signed.unproven(), arguments.at.time());
     let signer = signed.signed_by();
     // A manifest can name a key that has not signed it.
     let holds = signer.is_some_and(|key| signed.clone().open(&key).is_ok());
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         let releases: Vec<_> = manifest
             .releases
             .iter()

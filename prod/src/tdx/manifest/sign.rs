@@ -1,27 +1,29 @@
 //! `zipnet-tdx manifest sign`: signs a manifest with the release key.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
+
 use zipnet_core::crypto::key::NodeSecret;
 use zipnet_link::config::parse_peer;
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
-use super::manifest_argument;
 use crate::error::{Context as _, Outcome};
-use crate::tdx::arguments::{file_argument, path};
 use crate::tdx::input::{read_manifest, read_text};
 
-pub(super) fn command() -> Command {
-    Command::new("sign").about("Sign a manifest and print it").arg(manifest_argument()).arg(
-        file_argument("secret-file", "FILE", "File with the private release key")
-            .long("secret-file")
-            .required(true),
-    )
+/// Sign a manifest and print it.
+#[derive(clap::Args)]
+pub(super) struct Arguments {
+    /// Manifest file.
+    #[arg(value_name = "FILE")]
+    manifest: PathBuf,
+    /// File with the private release key.
+    #[arg(long, value_name = "FILE")]
+    secret_file: PathBuf,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let manifest = read_manifest(path(matches, "manifest"))?.unproven().clone();
-    let path = path(matches, "secret-file");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let manifest = read_manifest(&arguments.manifest)?.unproven().clone();
+    let path = &arguments.secret_file;
     let text = read_text(path, 1_024)?;
     // The error must not quote the file, which holds a secret.
     let seed = parse_peer(text.trim()).filter(|_| !NodeSecret::is_short(text.trim()));

@@ -2,36 +2,32 @@
 
 use std::collections::BTreeMap;
 
-use clap::{Arg, ArgMatches, Command};
 use zipnet_link::config::{is_harmless, parse_peer_address};
 use zipnet_process::terminal;
 
 use crate::digits;
 use crate::error::{Context as _, Outcome};
-use crate::tool::node::arguments::with_node;
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::node::{self, order};
 
-pub(crate) fn command() -> Command {
-    with_node(Command::new("approve").about(
-        "Make this server, until it stops, approve a replacement aggregator, which takes over once a \
-         majority of the voters have approved it",
-    ))
-    .arg(
-        Arg::new("aggregator")
-            .required(true)
-            .value_name("PEER")
-            .value_parser(digits::parse::<String>)
-            .help("Full peer id of the aggregator"),
-    )
+/// Make this server, until it stops, approve a replacement aggregator, which takes over once a majority of the
+/// voters have approved it.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Full peer id of the aggregator.
+    #[arg(value_name = "PEER", value_parser = digits::parse::<String>)]
+    aggregator: String,
 }
 
 /// Makes a server approve an aggregator, until its process ends.
 ///
 /// # Errors
 /// If the node does not answer, or is not a server.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
-    let written = matches.get_one::<String>("aggregator").expect("it is required");
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
+    let written = &arguments.aggregator;
     let peer = &parse_peer_address(written).map(|named| named.peer.to_string()).map_err(|_| {
         let what = if is_harmless(written) { written } else { "this" };
         format!(

@@ -4,51 +4,56 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
 use serde_json::Value;
 use zipnet_process::{flags, terminal};
 
-use super::retire::{STEP_MINUTES, announce, force, wait_until_announced};
+use super::retire::{STEP_MINUTES, announce, wait_until_announced};
 use super::stop::exited;
 use crate::error::{CliError, Outcome, bail};
-use crate::tool::node::arguments::{endpoint, with_node};
+use crate::tool::node::arguments::{NodeFlags, endpoint};
 use crate::tool::node::status::{field, until};
 use crate::tool::node::{self, Target, page};
 
-pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("leave").about("Remove this server permanently: announce its retirement, then stop it"),
-    )
-    .arg(flags::switch("wait").help("Show progress until the server has stopped"))
-    .arg(
-        flags::option("confirm-at", "HOST:PORT").value_parser(endpoint).requires("wait").help(
-            "Also wait until the server at this ZIPNET_METRICS address reports that the vote is removed",
-        ),
-    )
-    .arg(force())
-    .arg(
-        flags::duration_option("within")
-            .default_value(format!("{STEP_MINUTES}m"))
-            .help("Timeout for each step"),
-    )
+/// Remove this server permanently: announce its retirement, then stop it.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Show progress until the server has stopped.
+    #[arg(long)]
+    wait: bool,
+    /// Also wait until the server at this ZIPNET_METRICS address reports that the vote is removed.
+    #[arg(long, value_name = "HOST:PORT", value_parser = endpoint, requires = "wait")]
+    confirm_at: Option<String>,
+    /// Leave although an operator's statement pins this server, which stops all rounds.
+    #[arg(long)]
+    force: bool,
+    /// Timeout for each step.
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = flags::duration,
+        default_value = format!("{STEP_MINUTES}m")
+    )]
+    within: Duration,
 }
 
 /// # Errors
 /// If the node does not answer, a statement pins it, the committee would lose its majority, or a step times out.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
-    let within: Duration = *matches.get_one("within").expect("it has a default");
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
+    let within = arguments.within;
     let me = &server_id(folder).await?;
-    let other = matches.get_one::<String>("confirm-at").cloned().map(Target::Endpoint);
+    let other = arguments.confirm_at.clone().map(Target::Endpoint);
     if let Some(other) = &other {
         let status: Value = other.page("/status").await?;
         if status["role"] != "server" || status["peer"] == *me || field(&status, me, "vote").is_empty() {
             bail!("--confirm-at {other} is not another server of this committee");
         }
     }
-    begin(folder, if matches.get_flag("force") { "/leave?force=true" } else { "/leave" }).await?;
+    begin(folder, if arguments.force { "/leave?force=true" } else { "/leave" }).await?;
     terminal::to_stderr("note: pinned clients need a statement without it, or a new ZIPNET_SERVERS");
-    if matches.get_flag("wait") {
+    if arguments.wait {
         follow(folder, me, other.as_ref(), within).await?;
         terminal::to_stderr("next: disable its service, run zipnet wipe, and destroy its ZIPNET_SECRET");
     }

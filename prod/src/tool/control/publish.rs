@@ -7,63 +7,58 @@ use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
 use tokio::sync::mpsc;
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
 use zipnet_link::status::Status;
 use zipnet_process::admin::{PENDING, Published};
-use zipnet_process::{core_dumps, flags, lines, terminal};
+use zipnet_process::flags::{self, Output};
+use zipnet_process::{core_dumps, lines, terminal};
 use zipnet_transport::presence::just_joined;
 
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::node::arguments::with_format;
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::node::{self, order_with, page};
 
 /// How many lines are handed over before the outcome of the first. The client's queue has room for more.
 const LINES_AHEAD_MAX: usize = 500;
 
-pub(crate) fn command() -> Command {
-    let command = Command::new("publish")
-        .about(
-            "Publish a message through a running client, then wait for its outcome and print it: landed, \
-             collided, dropped or unknown",
-        )
-        .after_help(
-            "Keep the client running at all times: readers see who takes part in a round, so a client \
-             that joins for one message is identified as its author. Run this command at the client's own \
-             machine: remote use, as over SSH, reveals the author to an observer of that connection.\
-             \n\nExit codes: 0 every message \
-             landed, 1 a message did not land or no client answers, 2 invalid arguments, 78 invalid or missing value.",
-        )
-        .arg(Arg::new("message").value_name("MESSAGE").value_parser(clap::value_parser!(OsString)).help(
-            "Message to publish. Other users of this machine can see arguments; if omitted, each line of \
-             standard input is one message",
-        ))
-        .arg(
-            flags::option("file", "FILE")
-                .value_parser(clap::value_parser!(PathBuf))
-                .conflicts_with("message")
-                .help("Publish this file as one message, byte for byte; - is all of standard input"),
-        )
-        .arg(
-            flags::duration_option("within").help(
-                "Deadline for each message, counted again for each line that is ahead of it. A deadline that few \
-                 clients share can show after a stall who has not written",
-            ),
-        );
-    with_format(command)
+/// Publish a message through a running client, then wait for its outcome and print it: landed, collided, dropped or
+/// unknown.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Keep the client running at all times: readers see who takes part in a round, so a client that \
+        joins for one message is identified as its author. Run this command at the client's own machine: \
+        remote use, as over SSH, reveals the author to an observer of that connection.\n\n\
+        Exit codes: 0 every message landed, 1 a message did not land or no client answers, 2 invalid \
+        arguments, 78 invalid or missing value."
+)]
+pub(crate) struct Arguments {
+    /// Message to publish. Other users of this machine can see arguments; if omitted, each line of standard input
+    /// is one message.
+    message: Option<OsString>,
+    /// Publish this file as one message, byte for byte; - is all of standard input.
+    #[arg(long, conflicts_with = "message")]
+    file: Option<PathBuf>,
+    /// Deadline for each message, counted again for each line that is ahead of it. A deadline that few clients
+    /// share can show after a stall who has not written.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    within: Option<Duration>,
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    output: Output,
 }
 
 /// # Errors
 /// If no client answers, or the input cannot be read.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     if let Some(warning) = core_dumps::turn_off_or_warn(environment) {
         terminal::to_stderr(&format!("warning: {warning}"));
     }
     warn_of_remote_use(environment);
-    let folder = node::find_role(matches, environment, Some(Role::Client)).await?;
+    let folder = node::find_role(&arguments.node, environment, Some(Role::Client)).await?;
     let status: Status = page(&folder, "/status").await?;
     if status.role != Role::Client.name() {
         bail!("the node in {} is not a client: its role is {}", folder.display(), status.role);
@@ -75,12 +70,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let params = status.parameters;
     let most = params.payload_bytes();
-    if let Some(message) = one_message(matches, most)? {
+    if let Some(message) = one_message(arguments, most)? {
         if message.len() > most {
             return Err(lines::too_long(&params).into());
         }
-        let queued = queue(&folder, message, matches, 0, false).await?;
-        return Ok(u8::from(!report(&folder, &params, queued, matches).await));
+        let queued = queue(&folder, message, arguments, 0, false).await?;
+        return Ok(u8::from(!report(&folder, &params, queued, arguments).await));
     }
 
     // Each line goes to the client at once. One that waited here for the outcome of another could be made to appear just
@@ -89,11 +84,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     let reporting = async {
         let mut all_landed = true;
         while let Some(queued) = receiver.recv().await {
-            all_landed &= report(&folder, &params, queued, matches).await;
+            all_landed &= report(&folder, &params, queued, arguments).await;
         }
         all_landed
     };
-    let (input, all_landed) = tokio::join!(queue_lines(&folder, &params, matches, sender), reporting);
+    let (input, all_landed) = tokio::join!(queue_lines(&folder, &params, arguments, sender), reporting);
     input.map(|()| u8::from(!all_landed))
 }
 
@@ -107,7 +102,7 @@ struct Queued {
 async fn queue_lines(
     folder: &Path,
     params: &RoundParams,
-    matches: &ArgMatches,
+    arguments: &Arguments,
     waiting: mpsc::Sender<Queued>,
 ) -> Result<(), CliError> {
     let mut input = lines::of_stdin(params.payload_bytes());
@@ -119,7 +114,7 @@ async fn queue_lines(
 
         // The outcome of one more line may be awaited already.
         let ahead = waiting.max_capacity() - waiting.capacity() + usize::from(number > 1);
-        let queued = queue(folder, message, matches, ahead as u32, has_warned).await?;
+        let queued = queue(folder, message, arguments, ahead as u32, has_warned).await?;
         has_warned = queued.has_warned;
         waiting.send(queued).await.ok();
     }
@@ -139,9 +134,9 @@ pub(in crate::tool) fn warn_of_remote_use(environment: &BTreeMap<String, String>
 }
 
 /// The message in the argument or the file. Reading a file stops after `most + 1` bytes.
-fn one_message(matches: &ArgMatches, most: usize) -> Result<Option<Vec<u8>>, CliError> {
-    let Some(path) = matches.get_one::<PathBuf>("file") else {
-        return Ok(matches.get_one::<OsString>("message").cloned().map(OsString::into_vec));
+fn one_message(arguments: &Arguments, most: usize) -> Result<Option<Vec<u8>>, CliError> {
+    let Some(path) = &arguments.file else {
+        return Ok(arguments.message.clone().map(OsString::into_vec));
     };
     let mut message = Vec::new();
     let limit = most as u64 + 1;
@@ -162,7 +157,7 @@ fn warn(status: &Status) -> bool {
 async fn queue(
     folder: &Path,
     message: Vec<u8>,
-    matches: &ArgMatches,
+    arguments: &Arguments,
     ahead: u32,
     has_just_warned: bool,
 ) -> Result<Queued, CliError> {
@@ -170,14 +165,14 @@ async fn queue(
     let status: Status = page(folder, "/status").await?;
     let has_warned = if has_just_warned { just_joined(&status).is_some() } else { warn(&status) };
 
-    let within = matches.get_one::<Duration>("within").map(|within| within.saturating_mul(ahead + 1));
+    let within = arguments.within.map(|within| within.saturating_mul(ahead + 1));
     let query = within.map(|within| format!("?within_ms={}", within.as_millis())).unwrap_or_default();
     let queued = order_with(folder, &format!("/publish{query}"), message).await?;
     Ok(Queued { path: format!("/publish/{}", queued.failed_to()?["request"]), has_warned })
 }
 
 /// Waits for a message's outcome, and prints it. True if it landed.
-async fn report(folder: &Path, params: &RoundParams, queued: Queued, matches: &ArgMatches) -> bool {
+async fn report(folder: &Path, params: &RoundParams, queued: Queued, arguments: &Arguments) -> bool {
     let Queued { path, mut has_warned } = queued;
     let mut published = Published::named(PENDING);
     while published.outcome == PENDING {
@@ -193,7 +188,7 @@ async fn report(folder: &Path, params: &RoundParams, queued: Queued, matches: &A
             has_warned = page(folder, "/status").await.is_ok_and(|status| warn(&status));
         }
     }
-    if flags::is_json(matches) {
+    if arguments.output.is_json() {
         terminal::raw_to_stdout_async(serde_json::to_string(&published).expect("it is plain data") + "\n")
             .await;
     } else {

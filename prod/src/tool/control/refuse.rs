@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use clap::{Arg, ArgMatches, Command};
 use serde::Deserialize;
 use serde_json::Value;
 use zipnet_link::status::Status;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 
 use crate::digits;
 use crate::error::{Outcome, bail};
-use crate::tool::node::arguments::with_format;
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::node::{self, order, page};
 
 /// A server's `/refused` page.
@@ -29,26 +29,27 @@ struct Listed {
     registered: bool,
 }
 
-pub(crate) fn command() -> Command {
-    with_format(Command::new("refuse").about(
-        "Make this server exclude a client from rounds, withdraw such a refusal, or list this server's \
-         refusals",
-    ))
-    .arg(
-        Arg::new("client")
-            .value_name("CLIENT")
-            .value_parser(digits::parse::<String>)
-            .help("Peer id or id prefix of the client; omit it to list the refused clients"),
-    )
-    .arg(flags::switch("withdraw").requires("client").help("Withdraw the refusal"))
+/// Make this server exclude a client from rounds, withdraw such a refusal, or list this server's refusals.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    output: Output,
+    /// Peer id or id prefix of the client; omit it to list the refused clients.
+    #[arg(value_parser = digits::parse::<String>)]
+    client: Option<String>,
+    /// Withdraw the refusal.
+    #[arg(long, requires = "client")]
+    withdraw: bool,
 }
 
 /// # Errors
 /// If the node does not answer, or the list cannot be changed.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
-    let Some(client) = matches.get_one::<String>("client") else { return list(folder, matches).await };
-    let withdraw = matches.get_flag("withdraw");
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
+    let Some(client) = &arguments.client else { return list(folder, arguments).await };
+    let withdraw = arguments.withdraw;
     if !client.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         bail!("{client} is not a peer id: expected 64 hexadecimal digits or a prefix of them");
     }
@@ -111,8 +112,8 @@ fn below_floor(status: &Status) -> Option<String> {
     })
 }
 
-async fn list(folder: &Path, matches: &ArgMatches) -> Outcome {
-    if flags::is_json(matches) {
+async fn list(folder: &Path, arguments: &Arguments) -> Outcome {
+    if arguments.output.is_json() {
         let page: Value = page(folder, "/refused").await?;
         terminal::raw_to_stdout(&format!("{page}\n"));
         return Ok(0);

@@ -4,69 +4,69 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
 use zipnet_process::{flags, terminal};
 use zipnet_transport::network::DEAD_AFTER;
 
+use crate::digits;
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::node::arguments::{peer_argument, with_node};
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::node::status::{field, server, until};
 use crate::tool::node::{self, Target, order, page};
 
 /// The default timeout for each step of a retirement.
 pub(super) const STEP_MINUTES: u64 = 2;
 
-pub(crate) fn command() -> Command {
-    with_node(Command::new("retire").about(
-        "Announce that this server leaves the committee permanently, but keep it running; with --dead, \
-         instead report that another server is permanently down",
-    ))
-    .arg(peer_argument("With --dead: peer id or id prefix of the dead server"))
-    .arg(
-        flags::switch("dead")
-            .requires("peer")
-            .help("Retire a server that is permanently down and cannot announce this itself"),
-    )
-    .arg(force().conflicts_with("dead"))
-    .arg(
-        flags::duration_option("within")
-            .default_value(format!("{STEP_MINUTES}m"))
-            .conflicts_with("dead")
-            .help("Timeout for the announcement to reach the log"),
-    )
-}
-
-pub(super) fn force() -> Arg {
-    flags::switch("force")
-        .help("Leave although an operator's statement pins this server, which stops all rounds")
+/// Announce that this server leaves the committee permanently, but keep it running; with --dead, instead report
+/// that another server is permanently down.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// With --dead: peer id or id prefix of the dead server.
+    #[arg(value_parser = digits::parse::<String>)]
+    peer: Option<String>,
+    /// Retire a server that is permanently down and cannot announce this itself.
+    #[arg(long, requires = "peer")]
+    dead: bool,
+    /// Leave although an operator's statement pins this server, which stops all rounds.
+    #[arg(long, conflicts_with = "dead")]
+    force: bool,
+    /// Timeout for the announcement to reach the log.
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = flags::duration,
+        default_value = format!("{STEP_MINUTES}m"),
+        conflicts_with = "dead"
+    )]
+    within: Duration,
 }
 
 /// # Errors
 /// If the node does not answer, a statement pins it, the committee would lose its majority, or the announcement
 /// does not reach the log in time.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
     let status: Value = page(folder, "/status").await?;
     let me = status["peer"].as_str().unwrap_or_default().to_owned();
-    let peer = match matches.get_one::<String>("peer") {
+    let peer = match &arguments.peer {
         Some(written) => server(&status, written)?,
         None => me.clone(),
     };
-    let dead = matches.get_flag("dead");
+    let dead = arguments.dead;
     if !dead && peer != me {
         bail!(
             "a server must announce its own retirement: run this on node {peer}, or use --dead if it is \
              permanently down"
         );
     }
-    let query = if matches.get_flag("force") { "?force=true" } else { "" };
+    let query = if arguments.force { "?force=true" } else { "" };
     let path = if dead { format!("/retire/{peer}") } else { format!("/retire{query}") };
 
     announce(folder, &path).await?;
     if !dead {
-        let within = *matches.get_one("within").expect("it has a default");
-        wait_until_announced(folder, &status["peer"], within).await?;
+        wait_until_announced(folder, &status["peer"], arguments.within).await?;
     }
     terminal::to_stderr(if dead {
         "reported as dead: run this on every other running server too, or they wait ten minutes; the dead \

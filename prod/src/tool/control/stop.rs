@@ -4,27 +4,31 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
-use zipnet_process::{admin, flags};
+use zipnet_process::admin;
 use zipnet_world::disk::Folder;
 
 use crate::error::{CliError, Outcome};
 use crate::tool::node;
-use crate::tool::node::arguments::with_node;
+use crate::tool::node::arguments::NodeFlags;
 
 /// As long as the systemd units wait for a stop.
 const STOP_PATIENCE: Duration = Duration::from_secs(15);
 
-pub(crate) fn command() -> Command {
-    with_node(Command::new("stop").about("Stop a node gracefully, as SIGTERM does"))
-        .arg(flags::switch("wait").help("Wait until it has exited, so that it can be started again"))
+/// Stop a node gracefully, as SIGTERM does.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Wait until it has exited, so that it can be started again.
+    #[arg(long)]
+    wait: bool,
 }
 
 /// # Errors
 /// If the node does not answer, or does not stop in time.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
-    if matches.get_flag("wait") { stop(folder).await.map(|()| 0) } else { ask_to_stop(folder).await }
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
+    if arguments.wait { stop(folder).await.map(|()| 0) } else { ask_to_stop(folder).await }
 }
 
 /// Stops the node of a state folder, and waits until it has exited.

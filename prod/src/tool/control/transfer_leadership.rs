@@ -3,32 +3,34 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
 use serde_json::Value;
 use zipnet_process::terminal;
 
+use crate::digits;
 use crate::error::{Context as _, Outcome};
-use crate::tool::node::arguments::{peer_argument, with_node};
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::node::status::{server, until};
 use crate::tool::node::{self, Target, order, page};
 
 /// A transfer takes one election, unless the other server is far behind.
 const TRANSFER: Duration = Duration::from_secs(15);
 
-pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("transfer-leadership")
-            .about("Transfer leadership to another server; run this on the leader"),
-    )
-    .arg(peer_argument("Peer id or id prefix of the new leader [default: the most up-to-date server]"))
+/// Transfer leadership to another server; run this on the leader.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Peer id or id prefix of the new leader [default: the most up-to-date server]
+    #[arg(value_parser = digits::parse::<String>)]
+    peer: Option<String>,
 }
 
 /// # Errors
 /// If the node is not the leader, or the other server does not take over in time.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
     let status: Value = page(folder, "/status").await?;
-    let to = matches.get_one::<String>("peer").map(|written| server(&status, written)).transpose()?;
+    let to = arguments.peer.as_ref().map(|written| server(&status, written)).transpose()?;
     let path = format!("/transfer-leadership{}", to.map(|to| format!("/{to}")).unwrap_or_default());
     let answer = order(folder, &path).await?.failed_to()?;
     let chosen: String = answer["to"].as_str().unwrap_or_default().chars().take(10).collect();

@@ -29,11 +29,12 @@ mod set;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
-use clap::{ArgMatches, Command};
-use zipnet_process::{flags, terminal};
+use zipnet_core::types::id::Digest;
+use zipnet_process::terminal;
 
-use self::arguments::root;
+use self::arguments::ChangeFlags;
 use super::files::folder::{Deployment, MissingOffer};
 use super::files::writes::Files;
 use super::rules::description::file;
@@ -45,64 +46,71 @@ use super::rules::plan::{Step, review};
 use super::rules::words::fill;
 use super::rules::{settings, traffic};
 use crate::error::{CliError, Outcome, bail};
-use crate::tool::descriptor::changes;
 use crate::tool::descriptor::show::announcement;
-use crate::tool::descriptor::verify::fingerprint_flag;
 
-pub(crate) fn command() -> Command {
-    let changing = |command: Command| {
-        command
-            .arg(
-                flags::switch("dry-run").help("Print the changes and the remaining steps, and write nothing"),
-            )
-            .arg(changes::force_flag())
-            .arg(rehearse::flag())
-            .arg(
-                flags::switch("install")
-                    .conflicts_with("dry-run")
-                    .help("Then install or update the nodes of this machine"),
-            )
-            .arg(install::start_flag().conflicts_with("dry-run"))
-    };
-    let changes = [
-        create::command(),
-        add::command().arg(fingerprint_flag()),
-        remove::command().arg(fingerprint_flag()),
-        rotate::command().arg(fingerprint_flag()),
-        count::command(),
-        relocate::command(),
-        set::command(),
-        publish::command(),
-        apply::command().arg(fingerprint_flag()),
-        cancel::command(),
-    ];
-    Command::new("deployment")
-        .about("Set up, change, check and install the nodes that a deployment.toml describes")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommand(request::command())
-        .subcommands(changes.map(changing))
-        .subcommands([check::command(), install::command(), retire::command()])
-        .subcommand(Command::new("schema").about("Print the JSON schema of deployment.toml"))
+/// Set up, change, check and install the nodes that a deployment.toml describes.
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    Request(request::Arguments),
+    #[command(flatten)]
+    Change(Change),
+    Check(check::Arguments),
+    Install(install::Arguments),
+    Retire(retire::Arguments),
+    /// Print the JSON schema of deployment.toml.
+    Schema,
 }
 
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    match matches.subcommand().expect("clap requires it") {
-        ("schema", _) => {
+#[derive(clap::Subcommand)]
+pub(crate) enum Change {
+    Create(create::Arguments),
+    Add(add::Arguments),
+    Remove(remove::Arguments),
+    Rotate(rotate::Arguments),
+    Count(count::Arguments),
+    Move(relocate::Arguments),
+    Set(set::Arguments),
+    Publish(publish::Arguments),
+    Apply(apply::Arguments),
+    Cancel(cancel::Arguments),
+}
+
+impl Change {
+    /// The folder, the flags that all changes have, and the fingerprint that the operator expects.
+    fn shared(&self) -> (&Path, &ChangeFlags, Option<Digest>) {
+        match self {
+            Self::Create(it) => (&it.folder, &it.change, None),
+            Self::Add(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Remove(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Rotate(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Count(it) => (&it.folder, &it.change, None),
+            Self::Move(it) => (&it.folder, &it.change, None),
+            Self::Set(it) => (&it.folder, &it.change, None),
+            Self::Publish(it) => (&it.folder, &it.change, None),
+            Self::Apply(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Cancel(it) => (&it.folder, &it.change, None),
+        }
+    }
+}
+
+pub(crate) async fn run(command: &Command, environment: &BTreeMap<String, String>) -> Outcome {
+    match command {
+        Command::Schema => {
             terminal::raw_to_stdout(&file::schema());
             Ok(0)
         }
-        ("request", matches) => request::run(matches, environment),
-        ("retire", matches) => retire::run(matches).await,
-        ("install", matches) => install::run(matches),
-        ("check", matches) => check::run(Files::lock(root(matches))?, matches).await,
-        (name, matches) => change(name, matches, environment).await,
+        Command::Request(arguments) => request::run(arguments, environment),
+        Command::Retire(arguments) => retire::run(arguments).await,
+        Command::Install(arguments) => install::run(arguments),
+        Command::Check(arguments) => check::run(arguments).await,
+        Command::Change(command) => change(command, environment).await,
     }
 }
 
 /// Makes a change in memory, and saves it unless it is refused or a dry run.
-async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let Edited { mut deployment, last_step, origin } = edit(name, matches, environment).await?;
+async fn change(command: &Change, environment: &BTreeMap<String, String>) -> Outcome {
+    let (root, flags, fingerprint) = command.shared();
+    let Edited { mut deployment, last_step, origin } = edit(command, Files::lock(root)?, environment).await?;
     let own = deployment.verify_own_key()?;
     if deployment.is_first {
         deployment.note_unverified_keys(&own);
@@ -110,28 +118,30 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
     let mut steps = deployment.plan()?;
     deployment.report_offers(MissingOffer::Change);
     steps.extend(last_step);
-    let is_received = name == "apply" && matches.contains_id("source");
+    let is_received = matches!(command, Change::Apply(apply) if apply.has_source());
     // No other folder takes over which members count here.
-    if is_received || name == "count" && deployment.applied.members == deployment.next.members {
+    if is_received
+        || matches!(command, Change::Count(_)) && deployment.applied.members == deployment.next.members
+    {
         steps.retain(|step| *step != Step::Share);
-    } else if name == "publish" {
+    } else if matches!(command, Change::Publish(_)) {
         publish::resume(&deployment, &mut steps);
     }
-    let may_restart = name == "apply" && matches.get_flag("restart");
-    let installs = may_restart || matches.get_flag("install") || matches.get_flag("start");
+    let may_restart = matches!(command, Change::Apply(apply) if apply.restart);
+    let installs = may_restart || flags.install || flags.start;
     // The author of a description can cause steps, by leaving out a server that a statement names.
-    let is_start = deployment.is_first && (name == "apply" || steps.is_empty());
+    let is_start = deployment.is_first && (matches!(command, Change::Apply(_)) || steps.is_empty());
     let summary = if is_start { summarize(&mut deployment, installs)? } else { String::new() };
     if let Some(origin) = &origin {
         terminal::to_stdout(&format!("{origin}\n\n"));
         risk::check_offer(&deployment.risks)?;
     }
-    consent(&deployment, matches, is_received)?;
+    consent(&deployment, Consent { fingerprint, is_forced: flags.is_forced() }, is_received)?;
     if let Some(note) = traffic::narrowed_delay(&deployment.applied, &deployment.next) {
         deployment.report.note(file::NAME, &note);
     }
 
-    let rehearsal = rehearse::write(&deployment, &steps, matches)?;
+    let rehearsal = rehearse::write(&deployment, &steps, flags.scenario.as_deref())?;
     let due = if installs { install::due(&deployment, &steps) } else { Vec::new() };
     let mut own_steps = steps.clone();
     let restarts = if may_restart { restart::take(&deployment, &mut own_steps, &due)? } else { Vec::new() };
@@ -139,17 +149,18 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
 
     // The author of a change has announced the interruptions that this folder has no part in.
     let applies = |cause: &Cause| match cause {
-        Cause::Counting => name == "count" && matches.contains_id("member"),
+        Cause::Counting => matches!(command, Change::Count(count) if !count.member.is_empty()),
         Cause::Interruption => !is_received || !restarts.is_empty() || deployment.report.has_steps(),
         _ => true,
     };
     terminal::to_stdout(&forecast(&deployment, &steps, applies));
 
-    let is_dry = matches.get_flag("dry-run");
+    let is_dry = flags.dry_run;
     if let Some(origin) = &origin {
         terminal::to_stdout(&deployment.report.text(deployment.files.root(), true));
-        if !is_dry && deployment.next != deployment.applied {
-            apply::confirm(origin, matches)?;
+        let is_agreed = matches!(command, Change::Apply(apply) if apply.yes);
+        if !is_dry && !is_agreed && deployment.next != deployment.applied {
+            apply::confirm(origin)?;
         }
     }
     if !is_dry {
@@ -161,8 +172,7 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
         terminal::to_stdout("\nApplied.\n");
     }
 
-    let mut outcome =
-        if installs { install::all(&deployment, &due, matches.get_flag("start")) } else { Ok(0) };
+    let mut outcome = if installs { install::all(&deployment, &due, flags.start) } else { Ok(0) };
     if outcome.is_ok() {
         outcome = restart::all(&restarts).await.map(|()| 0);
     }
@@ -171,10 +181,9 @@ async fn change(name: &str, matches: &ArgMatches, environment: &BTreeMap<String,
 }
 
 /// Fails unless the flags accept every risk.
-fn consent(deployment: &Deployment, matches: &ArgMatches, is_received: bool) -> Result<(), CliError> {
+fn consent(deployment: &Deployment, consent: Consent, is_received: bool) -> Result<(), CliError> {
     let Deployment { applied, next, risks, .. } = deployment;
-    let fingerprint = matches.try_get_one("fingerprint").ok().flatten().copied();
-    let consent = Consent { fingerprint, is_forced: matches.get_flag("force") };
+
     match consent.decide(risks.clone(), next) {
         Err(refusal @ Refusal::Risks(_)) if is_received && !next.other_settings(applied).is_empty() => {
             bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
@@ -214,42 +223,50 @@ impl From<Deployment> for Edited {
 }
 
 async fn edit(
-    name: &str,
-    matches: &ArgMatches,
+    command: &Change,
+    mut files: Files,
     environment: &BTreeMap<String, String>,
 ) -> Result<Edited, CliError> {
-    let mut files = Files::lock(root(matches))?;
-    let command = match name {
-        "create" => return Ok(create::run(files, matches, environment)?.into()),
-        "apply" => {
-            let (deployment, origin) = apply::run(files, matches).await?;
+    let deployment = match command {
+        Change::Create(arguments) => create::run(files, arguments, environment)?,
+        Change::Apply(arguments) => {
+            let (deployment, origin) = apply::run(files, arguments).await?;
             return Ok(Edited { origin, ..deployment.into() });
         }
-        "cancel" if matches.get_flag("edits") => {
+        Change::Cancel(arguments) if arguments.edits => {
             let restored = cancel::restore(&mut files)?;
             let mut deployment = Deployment::open(files)?;
             restored.iter().for_each(|name| deployment.report.changed(name, "restored".to_owned()));
-            return Ok(deployment.into());
+            deployment
         }
-        "rotate" => {
+        Change::Rotate(arguments) => {
             let mut deployment = Deployment::open(files)?;
-            return rotate::run(&mut deployment, matches)
-                .map(|last_step| Edited { last_step, ..deployment.into() });
+            let last_step = rotate::run(&mut deployment, arguments)?;
+            return Ok(Edited { last_step, ..deployment.into() });
         }
-        "count" => {
+        Change::Count(arguments) => {
             let mut deployment = Deployment::open(files)?;
-            return count::run(&mut deployment, matches).await.map(|()| deployment.into());
+            count::run(&mut deployment, arguments).await?;
+            deployment
         }
-        "publish" => return Ok(publish::run(Deployment::open(files)?, matches).await?.into()),
-        "move" => relocate::run,
-        "add" => add::run,
-        "remove" => remove::run,
-        "set" => set::run,
-        "cancel" => cancel::run,
-        _ => unreachable!("clap requires one of the commands"),
+        Change::Publish(arguments) => publish::run(Deployment::open(files)?, arguments).await?,
+        Change::Move(arguments) => open_and_edit(files, arguments, relocate::run)?,
+        Change::Add(arguments) => open_and_edit(files, arguments, add::run)?,
+        Change::Remove(arguments) => open_and_edit(files, arguments, remove::run)?,
+        Change::Set(arguments) => open_and_edit(files, arguments, set::run)?,
+        Change::Cancel(arguments) => open_and_edit(files, arguments, cancel::run)?,
     };
+    Ok(deployment.into())
+}
+
+fn open_and_edit<A>(
+    files: Files,
+    arguments: &A,
+    edit: fn(&mut Deployment, &A) -> Result<(), CliError>,
+) -> Result<Deployment, CliError> {
     let mut deployment = Deployment::open(files)?;
-    command(&mut deployment, matches).map(|()| deployment.into())
+    edit(&mut deployment, arguments)?;
+    Ok(deployment)
 }
 
 /// What an operator or member agrees to with a folder's first description.

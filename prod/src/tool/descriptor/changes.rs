@@ -2,12 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use clap::{Arg, ArgMatches};
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_link::config::parameter_settings;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_transport::http::redacted;
 
 use super::show;
@@ -20,13 +19,17 @@ pub(in crate::tool) struct Change {
     weakens: bool,
 }
 
-pub(in crate::tool) fn force_flag() -> Arg {
-    flags::switch("force").help("Make the change even if it weakens the instance or stops its rounds")
+/// The flag `--force` of a change.
+#[derive(clap::Args)]
+pub(crate) struct Force {
+    /// Make the change even if it weakens the instance or stops its rounds.
+    #[arg(long)]
+    pub(crate) force: bool,
 }
 
 /// Refuses the risks of a change, or warns of them if `--force` is given.
-pub(in crate::tool) fn accept(risks: &[String], matches: &ArgMatches) -> Result<(), CliError> {
-    if risks.is_empty() || matches.get_flag("force") {
+pub(in crate::tool) fn accept(risks: &[String], Force { force }: &Force) -> Result<(), CliError> {
+    if risks.is_empty() || *force {
         risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
         return Ok(());
     }

@@ -1,54 +1,57 @@
 //! The flags that put client settings into a descriptor, or leave them out for an older release.
 
-use clap::{Arg, ArgMatches};
+use clap::Arg;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ROUND_PERIOD, Weakens};
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_process::flags;
 
 use crate::error::{CliError, bail};
-
-const SWITCH: &str = "client-settings";
+use crate::tool::table::{Table, Values};
 
 /// The flag that [`toggle`] reads.
-pub(in crate::tool) fn switch() -> Arg {
-    flags::option(SWITCH, "true|false")
-        .value_parser(clap::value_parser!(bool))
-        .hide_possible_values(true)
-        .help(
-            "Whether the descriptor carries the settings that clients share, as a new one does. \
-         Release 0.1.2 cannot read one that does",
-        )
+#[derive(clap::Args)]
+pub(crate) struct Switch {
+    /// Whether the descriptor carries the settings that clients share, as a new one does. Release 0.1.2 cannot read
+    /// one that does.
+    #[arg(long, value_name = "true|false", hide_possible_values = true)]
+    client_settings: Option<bool>,
 }
 
 /// Adds the recommended settings or removes all, as the flag says. Without it, they are added if `by_default`.
-pub(in crate::tool) fn toggle(descriptor: &mut Descriptor, matches: &ArgMatches, by_default: bool) {
+pub(in crate::tool) fn toggle(descriptor: &mut Descriptor, switch: &Switch, by_default: bool) {
     let settings = &mut descriptor.client_settings;
-    match matches.get_one::<bool>(SWITCH).copied().or(by_default.then_some(true)) {
+    match switch.client_settings.or(by_default.then_some(true)) {
         Some(false) => *settings = ClientSettings::default(),
         Some(true) if settings.is_empty() => *settings = ClientSettings::recommended(),
         Some(true) | None => {}
     }
 }
 
-/// The flags that [`edit`] reads.
-pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    let values = ClientSettings::carried().map(|variable| flags::argument(variable).help(variable.help));
-    [switch()].into_iter().chain(values).map(|argument| argument.help_heading("Client settings"))
+/// The flags for the values, which [`edit`] reads.
+pub(super) struct Carried;
+
+impl Table for Carried {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        ClientSettings::carried().map(|variable| flags::argument(variable).help(variable.help))
+    }
 }
 
-pub(super) fn edit(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
-    let is_new = !matches.contains_id("refresh");
-    let is_named = ClientSettings::carried().any(|variable| matches.contains_id(variable.name));
-    toggle(descriptor, matches, is_named || is_new);
+pub(super) fn edit(
+    descriptor: &mut Descriptor,
+    switch: &Switch,
+    values: &Values<Carried>,
+    is_new: bool,
+) -> Result<(), CliError> {
+    toggle(descriptor, switch, !values.is_empty() || is_new);
     let period = Variable::named(ROUND_PERIOD).and_then(Variable::default);
     if let Some(period) = period.filter(|_| is_new && !descriptor.client_settings.is_empty()) {
         descriptor.client_settings.set(ROUND_PERIOD, period)?;
     }
     for variable in ClientSettings::carried() {
-        let Some(value) = matches.get_one::<String>(variable.name) else { continue };
+        let Some(value) = values.get(variable.name) else { continue };
         if descriptor.client_settings.is_empty() {
-            bail!("{} has no effect with --{SWITCH} false", flag(variable));
+            bail!("{} has no effect with --client-settings false", flag(variable));
         }
         descriptor.client_settings.set(variable.name, value)?;
     }

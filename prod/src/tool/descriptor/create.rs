@@ -3,115 +3,128 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
+use clap::value_parser;
 use zipnet_core::checks::Strict;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::types::id::PeerId;
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::registry::CLIENTS_MAX;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::UNIVERSE;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
 use super::adoption::adopt;
-use super::{Destination, Document, changes, client_settings, file_argument, file_option, read, show};
+use super::changes::Force;
+use super::client_settings::{Carried, Switch};
+use super::{Destination, Document, changes, client_settings, read, show};
 use crate::digits;
 use crate::error::{CliError, Outcome};
 use crate::tool::deployment::lock_folder_of;
 use crate::tool::parameters;
+use crate::tool::parameters::NodeDefaults;
+use crate::tool::table::Values;
 
 /// The participant floor of a new descriptor.
 const FLOOR: u32 = 2;
 
-pub(super) fn command() -> Command {
-    Command::new("create")
-        .about("Create a descriptor from one statement of each operator, or edit an existing descriptor")
-        .arg(
-            file_argument("statement", "STATEMENT")
-                .required_unless_present("refresh")
-                .action(ArgAction::Append)
-                .help("Files written by zipnet descriptor sign"),
-        )
-        .arg(file_option("refresh").help(
-            "Start from this descriptor, and keep every setting that no flag names. Newer statements do not change \
-             the fingerprint",
-        ))
-        .args(floor_arguments())
-        .args(audience_arguments())
-        .args([
-            flags::option("universe", "NAME").help("ZIPNET_UNIVERSE of the instance, if it is not the default"),
-            flags::option("release-key", "KEY")
-                .value_parser(|text: &str| digits::id(text).map(|key| key.0))
-                .help("Require attested servers, with a release manifest signed by this public key"),
-            flags::switch("require-countersignatures")
-                .requires("release-key")
-                .help("Require that the servers' boot keys countersign"),
-            flags::switch("no-attestation")
-                .requires("refresh")
-                .conflicts_with_all(["release-key", "require-countersignatures"])
-                .help("Stop requiring attested servers"),
-        ])
-        .args(parameters::arguments())
-        .args(client_settings::arguments())
-        .arg(
-            flags::option("archive", "URL")
-                .action(ArgAction::Append)
-                .help("Base URL of an archive; may be repeated. With --refresh, it replaces the list"),
-        )
-        .arg(changes::force_flag())
-        .arg(file_option("to").help("Output file [default: standard output]"))
+/// Create a descriptor from one statement of each operator, or edit an existing descriptor.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Files written by zipnet descriptor sign.
+    #[arg(required_unless_present = "refresh")]
+    statement: Vec<PathBuf>,
+    /// Start from this descriptor, and keep every setting that no flag names. Newer statements do not change the
+    /// fingerprint.
+    #[arg(long, value_name = "FILE")]
+    refresh: Option<PathBuf>,
+    #[command(flatten)]
+    floors: Floors,
+    #[command(flatten)]
+    audience: Audience,
+    /// ZIPNET_UNIVERSE of the instance, if it is not the default.
+    #[arg(long, value_name = "NAME")]
+    universe: Option<String>,
+    /// Require attested servers, with a release manifest signed by this public key.
+    #[arg(long, value_name = "KEY", value_parser = digits::id)]
+    release_key: Option<PeerId>,
+    /// Require that the servers' boot keys countersign.
+    #[arg(long, requires = "release_key")]
+    require_countersignatures: bool,
+    /// Stop requiring attested servers.
+    #[arg(long, requires = "refresh", conflicts_with_all = ["release_key", "require_countersignatures"])]
+    no_attestation: bool,
+    #[command(flatten)]
+    parameters: Values<NodeDefaults>,
+    /// Base URL of an archive; may be repeated. With --refresh, it replaces the list.
+    #[arg(long, value_name = "URL")]
+    archive: Vec<String>,
+    #[command(flatten)]
+    force: Force,
+    /// Output file [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    to: Option<PathBuf>,
+    #[command(flatten, next_help_heading = "Client settings")]
+    switch: Switch,
+    #[command(flatten)]
+    client_settings: Values<Carried>,
 }
 
 /// The flags that [`set_floors`] reads.
-pub(in crate::tool) fn floor_arguments() -> [Arg; 3] {
-    let count = |name| flags::option(name, "N").value_parser(clap::value_parser!(u32).range(1..));
-    [
-        count("min-participants")
-            .value_parser(clap::value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))
-            .help("Clients publish only in rounds that guarantee this many participants [at first: 2]"),
-        count("min-servers").help("Minimum number of servers in a round [at first: the pinned ones]"),
-        count("min-operators").help("Number of operators that must not have resigned [at first: all]"),
-    ]
+#[derive(clap::Args)]
+pub(crate) struct Floors {
+    /// Clients publish only in rounds that guarantee this many participants [at first: 2]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
+    pub(crate) min_participants: Option<u32>,
+    /// Minimum number of servers in a round [at first: the pinned ones]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    min_servers: Option<u32>,
+    /// Number of operators that must not have resigned [at first: all]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    min_operators: Option<u32>,
 }
 
 /// The flags that [`set_audience`] reads.
-pub(in crate::tool) fn audience_arguments() -> [Arg; 2] {
-    [
-        flags::switch("private")
-            .help("Serve rounds and history only to the members and readers on the nodes' lists"),
-        flags::switch("public")
-            .conflicts_with("private")
-            .help("Let anybody read, and allow archives on web servers"),
-    ]
+#[derive(clap::Args)]
+pub(crate) struct Audience {
+    /// Serve rounds and history only to the members and readers on the nodes' lists.
+    #[arg(long)]
+    private: bool,
+    /// Let anybody read, and allow archives on web servers.
+    #[arg(long, conflicts_with = "private")]
+    public: bool,
 }
 
 /// Sets who may read, and returns whether a flag says so.
-pub(in crate::tool) fn set_audience(descriptor: &mut Descriptor, matches: &ArgMatches) -> bool {
-    let is_chosen = matches.get_flag("private") || matches.get_flag("public");
+pub(in crate::tool) fn set_audience(
+    descriptor: &mut Descriptor,
+    &Audience { private, public }: &Audience,
+) -> bool {
+    let is_chosen = private || public;
     if is_chosen {
-        descriptor.is_private = matches.get_flag("private");
+        descriptor.is_private = private;
     }
     is_chosen
 }
 
-pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let paths = matches.get_many::<PathBuf>("statement").into_iter().flatten();
-    let statements: Vec<_> = paths.map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
-    let _lock = matches.get_one::<PathBuf>("to").map(|path| lock_folder_of(path)).transpose()?;
-    let old = matches.get_one::<PathBuf>("refresh").map(|path| read(path, Descriptor::parse)).transpose()?;
+pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let statements: Vec<_> =
+        arguments.statement.iter().map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
+    let _lock = arguments.to.as_ref().map(|path| lock_folder_of(path)).transpose()?;
+    let old = arguments.refresh.as_ref().map(|path| read(path, Descriptor::parse)).transpose()?;
     let params = match &old {
-        Some(old) => parameters::edit(matches, &old.params),
-        None => parameters::read(matches, environment),
+        Some(old) => parameters::edit(&arguments.parameters, &old.params),
+        None => parameters::read(&arguments.parameters, environment),
     }?;
     let mut descriptor = match &old {
         Some(old) => refresh(Descriptor { params, ..old.clone() }, &statements)?,
         None => with_defaults(statements, params, None, FLOOR)?,
     };
-    set_floors(&mut descriptor, matches)?;
-    set_audience(&mut descriptor, matches);
-    set_others(&mut descriptor, matches);
-    client_settings::edit(&mut descriptor, matches)?;
+    set_floors(&mut descriptor, &arguments.floors)?;
+    set_audience(&mut descriptor, &arguments.audience);
+    set_others(&mut descriptor, arguments);
+    client_settings::edit(&mut descriptor, &arguments.switch, &arguments.client_settings, old.is_none())?;
     let text = descriptor.text();
     Descriptor::parse(&text)?;
     let is_earlier = |there: &Descriptor| {
@@ -120,13 +133,15 @@ pub(super) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
         old.iter().chain([&descriptor]).any(|known| known.fingerprint() == there.fingerprint())
             && sequences.into_iter().all(|(old, new)| old <= new)
     };
-    let destination =
-        Destination::new(matches, |there| matches!(there, Document::Descriptor(there) if is_earlier(there)))?;
+    let destination = Destination::new(
+        arguments.to.as_deref(),
+        |there| matches!(there, Document::Descriptor(there) if is_earlier(there)),
+    )?;
     let risks = match &old {
         Some(old) => [changes::risks(old, &descriptor), client_settings::risks(old, &descriptor)].concat(),
         None => Vec::from_iter(show::unusable(&descriptor)),
     };
-    changes::accept(&risks, matches)?;
+    changes::accept(&risks, &arguments.force)?;
     destination.write(&text)?;
     match &old {
         Some(old) => {
@@ -181,11 +196,10 @@ pub(in crate::tool) fn with_defaults(
 }
 
 /// Sets the floors that the flags name.
-pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, matches: &ArgMatches) -> Result<(), CliError> {
-    let count = |name| matches.get_one::<u32>(name).copied();
-    descriptor.min_participants = count("min-participants").unwrap_or(descriptor.min_participants);
-    descriptor.min_servers = count("min-servers").or(descriptor.min_servers);
-    if let floor @ Some(_) = count("min-operators") {
+pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, floors: &Floors) -> Result<(), CliError> {
+    descriptor.min_participants = floors.min_participants.unwrap_or(descriptor.min_participants);
+    descriptor.min_servers = floors.min_servers.or(descriptor.min_servers);
+    if let floor @ Some(_) = floors.min_operators {
         let old = &descriptor.operators;
         descriptor.operators =
             Operators::new(old.instance().clone(), old.statements().cloned().collect(), floor, &Strict)?;
@@ -194,19 +208,19 @@ pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, matches: &ArgMatc
 }
 
 /// Sets the universe, the attestation and the archives, if the flags name them.
-fn set_others(descriptor: &mut Descriptor, matches: &ArgMatches) {
-    if let Some(universe) = matches.get_one::<String>("universe") {
+fn set_others(descriptor: &mut Descriptor, arguments: &Arguments) {
+    if let Some(universe) = &arguments.universe {
         descriptor.universe.clone_from(universe);
     }
-    if let Some(release_key) = matches.get_one("release-key").copied() {
-        let countersignatures = matches.get_flag("require-countersignatures")
+    if let Some(PeerId(release_key)) = arguments.release_key {
+        let countersignatures = arguments.require_countersignatures
             || descriptor.attestation.is_some_and(|required| required.countersignatures);
         descriptor.attestation = Some(Required { release_key, countersignatures });
-    } else if matches.get_flag("no-attestation") {
+    } else if arguments.no_attestation {
         descriptor.attestation = None;
     }
-    if let Some(archives) = matches.get_many("archive") {
-        descriptor.archives = archives.cloned().collect();
+    if !arguments.archive.is_empty() {
+        descriptor.archives.clone_from(&arguments.archive);
     }
 }
 

@@ -5,50 +5,60 @@ pub(super) mod draft;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgAction, ArgMatches, Command};
 use zipnet::Position;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_link::config::descriptor::{parse_history, parse_statement};
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_reader::layout::parse_log;
 
 use self::draft::HistoryDraft;
 use super::sign::{Key, last_statement_path, read_key};
-use super::{Document, file_option, read, required_path};
+use super::{Document, read};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::records::reader::round;
 
-pub(super) fn command() -> Command {
-    Command::new("history")
-        .about("Sign a file that tells archive readers until which round to trust former servers; works offline")
-        .override_usage("zipnet descriptor history --key <FILE> --previous <FILE>\n         --until <POSITION> --to <FOLDER>\n       \
-             zipnet descriptor history --key <FILE> --merge <FILE> --to <FOLDER>")
-        .after_help(
-            "Run it whenever a statement names a new server, unless zipnet deployment publish has your key. It adds to FOLDER/history/OPERATOR.json, which every \
-             archive should serve, and keeps a copy beside the key, as KEY.history. \
-             Without that file, readers get the rounds before that server as provisional. \
-             An earlier log also needs its end in the operators' statements; see sign --ended-log.",
-        )
-        .arg(file_option("key").required(true).help("The operator's offline key"))
-        .arg(file_option("previous").required_unless_present("merge").requires("until").help("The statement that is replaced, or a descriptor that contains it"))
-        .arg(flags::option("until", "POSITION").requires("previous").action(ArgAction::Append).help(
-            "Its last round in a log: LOG:ROUND, a position, or a file with the output of zipnet archive --list; repeatable",
-        ))
-        .arg(flags::switch("shorten").requires("until").help("Let --until replace a later round that was signed by mistake"))
-        .arg(file_option("merge").action(ArgAction::Append).help("Another history of this key, whose terms are added; repeatable"))
-        .arg(file_option("to").value_name("FOLDER").required(true).help("An archive's folder, or one that is copied into it"))
+/// Sign a file that tells archive readers until which round to trust former servers; works offline.
+#[derive(clap::Args)]
+#[command(
+    override_usage = "zipnet descriptor history --key <FILE> --previous <FILE>\n         --until <POSITION> --to \
+        <FOLDER>\n       zipnet descriptor history --key <FILE> --merge <FILE> --to <FOLDER>",
+    after_help = "Run it whenever a statement names a new server, unless zipnet deployment publish has your key. \
+        It adds to FOLDER/history/OPERATOR.json, which every archive should serve, and keeps a copy \
+        beside the key, as KEY.history. Without that file, readers get the rounds before that server as \
+        provisional. An earlier log also needs its end in the operators' statements; see sign \
+        --ended-log."
+)]
+pub(crate) struct Arguments {
+    /// The operator's offline key.
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+    /// The statement that is replaced, or a descriptor that contains it.
+    #[arg(long, value_name = "FILE", required_unless_present = "merge", requires = "until")]
+    previous: Option<PathBuf>,
+    /// Its last round in a log: LOG:ROUND, a position, or a file with the output of zipnet archive --list;
+    /// repeatable.
+    #[arg(long, value_name = "POSITION", requires = "previous")]
+    until: Vec<String>,
+    /// Let --until replace a later round that was signed by mistake.
+    #[arg(long, requires = "until")]
+    shorten: bool,
+    /// Another history of this key, whose terms are added; repeatable.
+    #[arg(long, value_name = "FILE")]
+    merge: Vec<PathBuf>,
+    /// An archive's folder, or one that is copied into it.
+    #[arg(long, value_name = "FOLDER")]
+    to: PathBuf,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let key_path = required_path(matches, "key");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let key_path = &arguments.key;
     let key = Key { identity: read_key(key_path)?, path: key_path.to_owned() };
-    let replaced =
-        matches.get_one::<PathBuf>("previous").map(|path| read_replaced(path, &key)).transpose()?;
-    let until = until(matches)?;
+    let replaced = arguments.previous.as_ref().map(|path| read_replaced(path, &key)).transpose()?;
+    let until = until(arguments)?;
     let mut copies = Vec::new();
-    for path in matches.get_many::<PathBuf>("merge").into_iter().flatten() {
+    for path in &arguments.merge {
         copies.push((path, read(path, parse_history)?));
     }
     let instance = match (&replaced, copies.first()) {
@@ -57,12 +67,12 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         (None, None) => unreachable!("clap requires --previous or --merge"),
     };
 
-    let mut draft = HistoryDraft::open(required_path(matches, "to"), &key, instance)?;
+    let mut draft = HistoryDraft::open(&arguments.to, &key, instance)?;
     for (path, history) in &copies {
         draft.merge(history).path_context("failed to use", path)?;
     }
     if let Some(replaced) = &replaced {
-        check_ends(&draft, replaced.declares.sequence, &until, matches)?;
+        check_ends(&draft, replaced.declares.sequence, &until, arguments)?;
         draft.end_term(replaced, &until)?;
     }
 
@@ -93,14 +103,14 @@ fn check_ends(
     draft: &HistoryDraft<'_>,
     sequence: u64,
     until: &BTreeMap<LogId, Round>,
-    matches: &ArgMatches,
+    arguments: &Arguments,
 ) -> Result<(), CliError> {
     let Some(term) = draft.terms().get(&sequence) else { return Ok(()) };
     for (log, last) in until {
         let Some(known) = term.until.get(log) else { continue };
         let advice = if last > known {
             "A later end could give its servers the rounds of their successors"
-        } else if last < known && !matches.get_flag("shorten") {
+        } else if last < known && !arguments.shorten {
             "Pass --shorten to correct that; copies of the earlier file stay valid"
         } else {
             continue;
@@ -111,9 +121,9 @@ fn check_ends(
 }
 
 /// The last round of each log in `--until`.
-fn until(matches: &ArgMatches) -> Result<BTreeMap<LogId, Round>, CliError> {
+fn until(arguments: &Arguments) -> Result<BTreeMap<LogId, Round>, CliError> {
     let mut until = BTreeMap::new();
-    for given in matches.get_many::<String>("until").into_iter().flatten() {
+    for given in &arguments.until {
         for (log, last) in last_rounds(given)? {
             if let Some(other) = until.insert(log, last).filter(|other| *other != last) {
                 bail!("--until has both {other} and {last} for log {}", log.short());

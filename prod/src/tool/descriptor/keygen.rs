@@ -1,25 +1,25 @@
 //! `zipnet descriptor keygen`: creates an operator's offline key.
 
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command};
 use zipnet_core::crypto::key::Identity;
 use zipnet_process::terminal;
 
-use super::{file_option, required_path};
 use crate::error::{CliError, Outcome};
 use crate::files;
 use crate::tool::secret::{fresh_secret, identity};
 
-pub(super) fn command() -> Command {
-    Command::new("keygen")
-        .about("Generate an operator's offline key, write it to a new file, and print its public key")
-        .arg(file_option("to").required(true).help("Key file to create; it must not exist"))
+/// Generate an operator's offline key, write it to a new file, and print its public key.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Key file to create; it must not exist.
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let path = required_path(matches, "to");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let path = &arguments.to;
     terminal::to_stdout(&format!("{}\n", new_key(path)?.peer()));
     terminal::to_stderr(&format!(
         "wrote {}: keep it offline, and never use it as a node's secret",

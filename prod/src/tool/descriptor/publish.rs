@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use zipnet_core::machine::Report;
@@ -30,42 +29,51 @@ use self::history::HistoryUpdate;
 use self::term_end::SeenRecords;
 use super::adoption::{adopt, adopt_all};
 use super::sign::Key;
-use super::{changes, file_argument, file_option, read, required_path, show};
+use super::{changes, read, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::deployment::lock_folder_of;
-use crate::tool::proxy;
+use crate::tool::proxy::{self, ProxyFlag};
+use crate::tool::table::Values;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
 const FETCH: Duration = Duration::from_secs(3);
 
-pub(super) fn command() -> Command {
-    Command::new("publish")
-        .about("Send an operator's statement to the running instance, and wait until an aggregator serves it; \
-             needs no operator key or local node")
-        .after_help(
-            "A statement that names a new server is sent once that server takes part in rounds. If the operator's \
-             history is in the folder `history` beside the descriptor, it is sent first.\n\n\
-             Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all rounds, ends \
-             the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid or missing value.",
-        )
-        .arg(file_argument("statement", "STATEMENT").required(true).help("File written by zipnet descriptor sign"))
-        .arg(file_option("descriptor").required(true).help("The instance's descriptor; an older copy will do"))
-        .arg(flags::option("bootstrap", "PEERS").help("Further nodes to contact, as ID@HOST:PORT, separated by commas"))
-        .arg(secret_flag())
-        .arg(proxy::argument())
-        .arg(flags::switch("refresh").help("Afterwards, write the instance's current statements into the descriptor"))
-        .arg(flags::switch("force").help("Publish it even if it stops all rounds, or ends the log that the nodes serve"))
-        .arg(flags::duration_option("within").default_value("30s").help("Timeout, such as 500ms, 60s or 2m"))
-}
-
-/// The flag of [`Publication::secret_file`].
-pub(crate) fn secret_flag() -> Arg {
-    file_option("secret-file").help(
-        "Secret of one of your nodes, with which the rounds of a private instance are read. It is needed to name a new \
-         server, to end a log, or to send a history",
-    )
+/// Send an operator's statement to the running instance, and wait until an aggregator serves it; needs no operator
+/// key or local node.
+#[derive(clap::Args)]
+#[command(
+    after_help = "A statement that names a new server is sent once that server takes part in rounds. If the \
+        operator's history is in the folder `history` beside the descriptor, it is sent first.\n\n\
+        Exit codes: 0 an aggregator serves the statement, 1 it is invalid, is superseded, would stop all \
+        rounds, ends the live log or did not reach an aggregator, 2 invalid arguments, 78 invalid or \
+        missing value."
+)]
+pub(crate) struct Arguments {
+    /// File written by zipnet descriptor sign.
+    statement: PathBuf,
+    /// The instance's descriptor; an older copy will do.
+    #[arg(long, value_name = "FILE")]
+    descriptor: PathBuf,
+    /// Further nodes to contact, as ID@HOST:PORT, separated by commas.
+    #[arg(long, value_name = "PEERS")]
+    bootstrap: Option<String>,
+    /// Secret of one of your nodes, with which the rounds of a private instance are read. It is needed to name a
+    /// new server, to end a log, or to send a history.
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    #[command(flatten)]
+    proxy: Values<ProxyFlag>,
+    /// Afterwards, write the instance's current statements into the descriptor.
+    #[arg(long)]
+    refresh: bool,
+    /// Publish it even if it stops all rounds, or ends the log that the nodes serve.
+    #[arg(long)]
+    force: bool,
+    /// Timeout, such as 500ms, 60s or 2m.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "30s")]
+    within: Duration,
 }
 
 /// What to publish, and how. The fields are the command's arguments.
@@ -83,17 +91,17 @@ pub(crate) struct Publication<'a> {
     pub(crate) key: Option<&'a Key>,
 }
 
-pub(super) async fn run(matches: &ArgMatches) -> Outcome {
-    let secret_file: Option<PathBuf> = matches.get_one("secret-file").cloned();
+pub(super) async fn run(arguments: &Arguments) -> Outcome {
+    let secret_file = arguments.secret_file.clone();
     let publication = Publication {
-        statement: required_path(matches, "statement"),
-        descriptor: required_path(matches, "descriptor"),
-        bootstrap: matches.get_one("bootstrap"),
-        proxy: proxy::choose(matches, secret_file.as_deref().and_then(Path::parent))?,
+        statement: &arguments.statement,
+        descriptor: &arguments.descriptor,
+        bootstrap: arguments.bootstrap.as_ref(),
+        proxy: proxy::choose(&arguments.proxy, secret_file.as_deref().and_then(Path::parent))?,
         secret_file,
-        refreshes: matches.get_flag("refresh"),
-        is_forced: matches.get_flag("force"),
-        within: *matches.get_one("within").expect("it has a default"),
+        refreshes: arguments.refresh,
+        is_forced: arguments.force,
+        within: arguments.within,
         key: None,
     };
     publish(&publication).await.map(|()| 0)

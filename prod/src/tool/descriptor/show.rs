@@ -1,8 +1,8 @@
 //! `zipnet descriptor show`: prints a descriptor, a statement or a history. Other commands reuse its summaries.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
-use clap::{ArgMatches, Command};
 use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::signatures::history::{History, Term};
@@ -10,31 +10,30 @@ use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::{
     ClientSettings, Descriptor, Unreadable, history_text, parse_history, statement_text,
 };
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 
-use super::{Document, file_argument, read, required_path};
+use super::{Document, read};
 use crate::error::Outcome;
 
-pub(super) fn command() -> Command {
-    Command::new("show")
-        .about("Print a descriptor with its fingerprint, a statement or a history")
-        .arg(
-            file_argument("file", "FILE")
-                .required(true)
-                .help("A descriptor, a statement or an operator's history"),
-        )
-        .arg(flags::format_argument())
+/// Print a descriptor with its fingerprint, a statement or a history.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// A descriptor, a statement or an operator's history.
+    file: PathBuf,
+    #[command(flatten)]
+    output: Output,
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let document = match read(required_path(matches, "file"), Shown::parse)? {
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let document = match read(&arguments.file, Shown::parse)? {
         Shown::Document(document) => *document,
         Shown::History(history) => {
-            print_history(&history, matches);
+            print_history(&history, arguments);
             return Ok(0);
         }
     };
-    let text = match (&document, flags::is_json(matches)) {
+    let text = match (&document, arguments.output.is_json()) {
         (Document::Statement(statement), true) => parsed(statement_text(statement)).to_string(),
         (Document::Descriptor(descriptor), true) => {
             let mut fields = parsed(descriptor.text());
@@ -50,7 +49,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
         }
         (Document::Descriptor(descriptor), false) => descriptor_rows(descriptor).join("\n"),
     };
-    let print = if flags::is_json(matches) { terminal::raw_to_stdout } else { terminal::to_stdout };
+    let print = if arguments.output.is_json() { terminal::raw_to_stdout } else { terminal::to_stdout };
     print(&format!("{text}\n"));
     if let Document::Descriptor(descriptor) = &document
         && let Some(reason) = unusable(descriptor)
@@ -84,8 +83,8 @@ fn parsed(text: String) -> Value {
     serde_json::from_str(&text).expect("it was written as JSON")
 }
 
-fn print_history(history: &History, matches: &ArgMatches) {
-    if flags::is_json(matches) {
+fn print_history(history: &History, arguments: &Arguments) {
+    if arguments.output.is_json() {
         return terminal::raw_to_stdout(&format!("{}\n", parsed(history_text(history))));
     }
     let operator = history.operator.short();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgAction, ArgMatches, Command};
+use clap::value_parser;
 use zipnet::Position;
 use zipnet_core::checks::Strict;
 use zipnet_core::crypto::key::Identity;
@@ -14,54 +14,56 @@ use zipnet_core::types::instance::Instance;
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_link::config::PeerAddress;
 use zipnet_link::config::descriptor::{Descriptor, parse_statement, statement_text};
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::{self, Peers};
+use zipnet_process::terminal;
 
 use super::adoption::adopt;
-use super::changes::{accept, force_flag, statement_risks};
-use super::{Destination, Document, file_option, read, required_path};
+use super::changes::{Force, accept, statement_risks};
+use super::{Destination, Document, read};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::secret::identity;
 
-pub(super) fn command() -> Command {
-    Command::new("sign")
-        .about("Sign a statement that names an operator's servers; works offline")
-        .after_help(
-            "What the flags do not change is copied from the previous statement, and the sequence number is \
-             the next one. A copy of each statement is kept beside the key, as KEY.last, and counts as the \
-             previous statement unless --previous or --to has a newer one.",
-        )
-        .arg(file_option("key").required(true).help("The operator's offline key"))
-        .arg(flags::option("instance", "NAME").help("Name of the instance; needed for the first statement"))
-        .arg(file_option("previous").help("The previous statement, or a descriptor that contains it"))
-        .arg(
-            flags::peer_list("servers")
-                .help("All of this operator's servers, as ID@HOST:PORT, separated by commas"),
-        )
-        .arg(
-            flags::switch("resign")
-                .conflicts_with("servers")
-                .help("Name no servers, so that clients stop waiting for this operator"),
-        )
-        .arg(
-            flags::peer_list("hints")
-                .help("Add addresses of other nodes, such as aggregators, as ID@HOST:PORT"),
-        )
-        .arg(flags::option("ended-log", "POSITION").action(ArgAction::Append).help(
-            "Add the last record of an ended log: a line of zipnet archive --list, or a file with a position",
-        ))
-        .arg(
-            flags::peer_list("remove")
-                .value_name("IDS")
-                .help("Remove the hints or ended logs with these ids"),
-        )
-        .arg(
-            flags::option("sequence", "N")
-                .value_parser(clap::value_parser!(u64).range(1..))
-                .help("Skip to this sequence number, if the previous statement is lost"),
-        )
-        .arg(force_flag())
-        .arg(file_option("to").help("Output file [default: standard output]"))
+/// Sign a statement that names an operator's servers; works offline.
+#[derive(clap::Args)]
+#[command(
+    after_help = "What the flags do not change is copied from the previous statement, and the sequence number is \
+        the next one. A copy of each statement is kept beside the key, as KEY.last, and counts as the \
+        previous statement unless --previous or --to has a newer one."
+)]
+pub(crate) struct Arguments {
+    /// The operator's offline key.
+    #[arg(long, value_name = "FILE")]
+    key: PathBuf,
+    /// Name of the instance; needed for the first statement.
+    #[arg(long, value_name = "NAME")]
+    instance: Option<String>,
+    /// The previous statement, or a descriptor that contains it.
+    #[arg(long, value_name = "FILE")]
+    previous: Option<PathBuf>,
+    /// All of this operator's servers, as ID@HOST:PORT, separated by commas.
+    #[arg(long, value_name = "PEERS", value_parser = flags::peers)]
+    servers: Vec<Peers>,
+    /// Name no servers, so that clients stop waiting for this operator.
+    #[arg(long, conflicts_with = "servers")]
+    resign: bool,
+    /// Add addresses of other nodes, such as aggregators, as ID@HOST:PORT.
+    #[arg(long, value_name = "PEERS", value_parser = flags::peers)]
+    hints: Vec<Peers>,
+    /// Add the last record of an ended log: a line of zipnet archive --list, or a file with a position.
+    #[arg(long, value_name = "POSITION")]
+    ended_log: Vec<String>,
+    /// Remove the hints or ended logs with these ids.
+    #[arg(long, value_name = "IDS", value_parser = flags::peers)]
+    remove: Vec<Peers>,
+    /// Skip to this sequence number, if the previous statement is lost.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    sequence: Option<u64>,
+    #[command(flatten)]
+    force: Force,
+    /// Output file [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    to: Option<PathBuf>,
 }
 
 /// An operator's offline key.
@@ -76,23 +78,22 @@ pub(in crate::tool) fn last_statement_path(key: &Path) -> PathBuf {
     key.with_added_extension("last")
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let key_path = required_path(matches, "key");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let key_path = &arguments.key;
     let key = read_key(key_path)?;
     let last_path = last_statement_path(key_path);
-    let previous = previous(matches, &last_path, key.peer())?;
-    let statement = edit(previous.clone(), matches)?.sign(&key);
+    let previous = previous(arguments, &last_path, key.peer())?;
+    let statement = edit(previous.clone(), arguments)?.sign(&key);
     statement.verify(&Strict)?;
     let destination = Destination::new(
-        matches,
+        arguments.to.as_deref(),
         |there| matches!(there, Document::Statement(there) if there.operator == statement.operator),
     )?;
-    if let Some(descriptor) =
-        matches.get_one::<PathBuf>("previous").and_then(|path| read(path, Descriptor::parse).ok())
+    if let Some(descriptor) = arguments.previous.as_ref().and_then(|path| read(path, Descriptor::parse).ok())
     {
         let mut operators = descriptor.operators.clone();
         adopt(&mut operators, &statement)?;
-        accept(&statement_risks(&descriptor, &descriptor.operators, &operators), matches)?;
+        accept(&statement_risks(&descriptor, &descriptor.operators, &operators), &arguments.force)?;
     }
     let text = statement_text(&statement);
     // The copy is written first, so that the sequence number of a signed statement is never reused.
@@ -123,13 +124,13 @@ pub(in crate::tool) fn read_key(path: &Path) -> Result<Identity, CliError> {
 }
 
 /// The operator's newest known declaration, or an empty one with sequence number 0.
-fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<Declaration, CliError> {
+fn previous(arguments: &Arguments, last_path: &Path, operator: PeerId) -> Result<Declaration, CliError> {
     let mut known: Vec<(&Path, Option<Statement>)> = Vec::new();
-    if let Some(path) = matches.get_one::<PathBuf>("previous") {
+    if let Some(path) = &arguments.previous {
         known.push((path, read(path, Document::parse)?.statement(&operator)));
     }
     // A key that was restored without its copy must not replace a newer statement. A pipe is not read.
-    if let Some(path) = matches.get_one::<PathBuf>("to").filter(|path| path.is_file())
+    if let Some(path) = arguments.to.as_ref().filter(|path| path.is_file())
         && let Some(statement) = read(path, parse_statement).ok().filter(|it| it.operator == operator)
     {
         known.push((path, Some(statement)));
@@ -139,7 +140,7 @@ fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<
         known.push((last_path, Some(read(last_path, parse_statement).advice(advice)?)));
     }
     let mut newest = Declaration::default();
-    if let Some(name) = matches.get_one::<String>("instance") {
+    if let Some(name) = &arguments.instance {
         Instance::new(name).context("--instance is invalid")?;
         newest.instance.clone_from(name);
     }
@@ -166,21 +167,21 @@ fn previous(matches: &ArgMatches, last_path: &Path, operator: PeerId) -> Result<
 }
 
 /// Applies the flags to the previous declaration.
-fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, CliError> {
+fn edit(mut declares: Declaration, arguments: &Arguments) -> Result<Declaration, CliError> {
     let next = declares.sequence.checked_add(1).ok_or("this key has used its last sequence number")?;
-    declares.sequence = matches.get_one("sequence").copied().unwrap_or(next);
+    declares.sequence = arguments.sequence.unwrap_or(next);
     if declares.sequence < next {
         bail!("--sequence must be at least {next}: lower numbers have been used");
     }
-    let peers = |name| flags::listed(matches, name);
-    if matches.get_flag("resign") || matches.contains_id("servers") {
-        let servers: BTreeSet<_> = peers("servers").map(|server| server.peer).collect();
+
+    if arguments.resign || !arguments.servers.is_empty() {
+        let servers: BTreeSet<_> = arguments.servers.iter().flatten().map(|server| server.peer).collect();
         declares.addresses.retain(|peer, _| servers.contains(peer) || !declares.servers.contains(peer));
         declares.servers = servers;
     } else if declares.servers.is_empty() {
         bail!("the statement would name no server: pass --servers, or --resign");
     }
-    for id in peers("remove").map(|entry| &entry.peer) {
+    for id in arguments.remove.iter().flatten().map(|entry| &entry.peer) {
         if declares.servers.contains(id) {
             bail!("{} is a server: to remove it, pass the others as --servers", id.short());
         }
@@ -188,14 +189,14 @@ fn edit(mut declares: Declaration, matches: &ArgMatches) -> Result<Declaration, 
             bail!("--remove {}: the previous statement has no such hint or log", id.short());
         }
     }
-    for PeerAddress { peer, address } in peers("servers").chain(peers("hints")) {
+    for PeerAddress { peer, address } in arguments.servers.iter().chain(&arguments.hints).flatten() {
         match address {
             Some(address) => drop(declares.addresses.insert(*peer, address.0.clone())),
             None if declares.addresses.contains_key(peer) => {}
             None => bail!("{} has no address: write ID@HOST:PORT", peer.short()),
         }
     }
-    for given in matches.get_many::<String>("ended-log").into_iter().flatten() {
+    for given in &arguments.ended_log {
         let (log, end) = ended_log(given)?;
         declares.ended_logs.insert(log, end);
     }

@@ -3,16 +3,15 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgAction, ArgMatches, Command};
 use zipnet_core::types::id::Digest;
 use zipnet_facts::{ExitCode, pasted};
 use zipnet_link::config::descriptor::{Descriptor, parse_statement};
 use zipnet_link::config::parse_peer;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
 use super::adoption::adopt;
+use super::read;
 use super::show::{announcement, unusable};
-use super::{file_argument, read, required_path};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::rules::words::mismatch_advice;
 
@@ -20,50 +19,49 @@ const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an ope
                                   its fingerprint, over another channel, and pass that with --fingerprint.\n\
                                   To see only what a file says, use zipnet descriptor show.";
 
-pub(super) fn command() -> Command {
-    Command::new("verify")
-        .about(
-            "Check that a descriptor has a trusted fingerprint, that any statements given with it are valid, and that \
-             enough operators name servers; works offline",
-        )
-        .after_help(
-            "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid or missing value.",
-        )
-        .arg(file_argument("descriptor", "DESCRIPTOR").required(true).help("The descriptor"))
-        .arg(
-            file_argument("statement", "STATEMENT")
-                .action(ArgAction::Append)
-                .help("Statements of its operators"),
-        )
-        .arg(fingerprint_flag())
-        .arg(
-            flags::option("sequences", "N.N...")
-                .value_parser(|text: &str| {
-                    let numbers = pasted::plain(text)
-                        .trim()
-                        .split('.')
-                        .map(str::parse)
-                        .collect::<Result<Vec<u64>, _>>();
-                    numbers.map_err(
-                        |_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2",
-                    )
-                })
-                .help("Refuse statements older than these, as announced with the fingerprint"),
-        )
+/// Check that a descriptor has a trusted fingerprint, that any statements given with it are valid, and that enough
+/// operators name servers; works offline.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit codes: 0 clients can use the files, 1 they cannot, 2 invalid arguments, 78 invalid or \
+        missing value."
+)]
+pub(crate) struct Arguments {
+    /// The descriptor.
+    descriptor: PathBuf,
+    /// Statements of its operators.
+    statement: Vec<PathBuf>,
+    #[command(flatten)]
+    fingerprint: Fingerprint,
+    /// Refuse statements older than these, as announced with the fingerprint.
+    #[arg(long, value_name = "N.N...", value_parser = sequences)]
+    sequences: Option<Sequences>,
 }
 
-pub(in crate::tool) fn fingerprint_flag() -> clap::Arg {
-    let fingerprint = |text: &str| {
-        parse_peer(&pasted::digits(text))
-            .map(|bytes| Digest(bytes.0))
-            .ok_or("expected all 64 hexadecimal digits, and no quotes or punctuation")
-    };
-    flags::option("fingerprint", "DIGITS")
-        .value_parser(fingerprint)
-        .help("The expected fingerprint, from an operator whom you trust, over another channel")
+/// As an alias, this keeps clap from taking the list for several values.
+type Sequences = Vec<u64>;
+
+fn sequences(text: &str) -> Result<Sequences, &'static str> {
+    let numbers = pasted::plain(text).trim().split('.').map(str::parse).collect::<Result<_, _>>();
+    numbers.map_err(|_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2")
 }
 
-/// Refuses the descriptor at this path if it lacks the fingerprint that [`fingerprint_flag`] gave.
+/// The flag `--fingerprint`.
+#[derive(clap::Args)]
+pub(crate) struct Fingerprint {
+    /// The expected fingerprint, from an operator whom you trust, over another channel.
+    #[arg(long = "fingerprint", value_name = "DIGITS", id = "fingerprint", value_parser = fingerprint)]
+    pub(crate) expected: Option<Digest>,
+}
+
+fn fingerprint(text: &str) -> Result<Digest, &'static str> {
+    let bytes = parse_peer(&pasted::digits(text));
+    bytes
+        .map(|bytes| Digest(bytes.0))
+        .ok_or("expected all 64 hexadecimal digits, and no quotes or punctuation")
+}
+
+/// Refuses the descriptor at this path if it lacks the fingerprint that [`Fingerprint`] gave.
 pub(in crate::tool) fn check_fingerprint(
     descriptor: &Descriptor,
     path: &Path,
@@ -80,16 +78,16 @@ pub(in crate::tool) fn check_fingerprint(
     Ok(())
 }
 
-pub(super) fn run(matches: &ArgMatches) -> Outcome {
-    let path = required_path(matches, "descriptor");
+pub(super) fn run(arguments: &Arguments) -> Outcome {
+    let path = &arguments.descriptor;
     let mut descriptor = read(path, Descriptor::parse)?;
-    let Some(expected) = matches.get_one::<Digest>("fingerprint") else {
+    let Some(expected) = &arguments.fingerprint.expected else {
         return Err(CliError::from(NOTHING_TO_COMPARE).with_code(ExitCode::Usage.number()));
     };
     check_fingerprint(&descriptor, path, Some(expected))?;
     let mut lines =
         vec![format!("{}: valid descriptor of {}", path.display(), descriptor.operators.instance().name())];
-    for path in matches.get_many::<PathBuf>("statement").into_iter().flatten() {
+    for path in &arguments.statement {
         let statement = read(path, parse_statement)?;
         let newer = adopt(&mut descriptor.operators, &statement).context(path.display())?;
         lines.push(format!(
@@ -103,7 +101,7 @@ pub(super) fn run(matches: &ArgMatches) -> Outcome {
     if let Some(reason) = unusable(&descriptor) {
         return Err(reason.into());
     }
-    let least = matches.get_one::<Vec<u64>>("sequences");
+    let least = arguments.sequences.as_ref();
     least.map_or(Ok(()), |least| check_fresh(&descriptor, least))?;
     lines.push(announcement(&descriptor));
     lines.extend(

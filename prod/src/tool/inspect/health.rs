@@ -2,38 +2,43 @@
 
 use std::collections::BTreeMap;
 
-use clap::{ArgAction, ArgMatches, Command};
 use futures_util::future::join_all;
 use serde_json::{Value, json};
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::terminal;
 
 use crate::error::Outcome;
-use crate::tool::node::arguments::{endpoint_argument, with_format};
+use crate::tool::node::arguments::{NodeFlags, endpoint};
 use crate::tool::node::status::causes;
 use crate::tool::node::{self, Target};
 
-pub(crate) fn command() -> Command {
-    with_format(
-        Command::new("health")
-            .about("Check one or more nodes, and exit with 0 if all are ready, and with 1 otherwise"),
-    )
-    .arg(
-        endpoint_argument()
-            .action(ArgAction::Append)
-            .value_delimiter(',')
-            .help("Query nodes at their ZIPNET_METRICS addresses, separated by commas"),
-    )
+/// Check one or more nodes, and exit with 0 if all are ready, and with 1 otherwise.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    #[command(flatten)]
+    output: Output,
+    /// Query nodes at their ZIPNET_METRICS addresses, separated by commas.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_delimiter = ',',
+        value_parser = endpoint,
+        conflicts_with_all = ["state_dir", "instance"]
+    )]
+    endpoint: Vec<String>,
 }
 
 /// Asks all nodes at once. A node that does not answer is unhealthy.
 ///
 /// # Errors
 /// If the flags name no node.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let targets = match matches.get_many::<String>("endpoint") {
-        Some(endpoints) => endpoints.cloned().map(Target::Endpoint).collect(),
-        None => vec![node::target(matches, environment).await?],
-    };
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let mut targets = Vec::from_iter(arguments.endpoint.iter().cloned().map(Target::Endpoint));
+    if targets.is_empty() {
+        targets.push(Target::Folder(node::find(&arguments.node, environment).await?));
+    }
     let answers = join_all(targets.iter().map(|target| target.page::<Value>("/status"))).await;
     let mut all_healthy = true;
     for (target, answer) in targets.iter().zip(answers) {
@@ -47,7 +52,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
             Ok(status) => causes(status),
             Err(error) => error.to_string(),
         };
-        if flags::is_json(matches) {
+        if arguments.output.is_json() {
             let status = answer.unwrap_or_default();
             let node = target.to_string();
             let line = json!({ "node": node, "healthy": healthy, "detail": detail, "peer": status["peer"], "role": status["role"] });

@@ -3,22 +3,23 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use clap::{ArgMatches, Command};
 use console::Term;
 use serde_json::Value;
 
-use super::watch;
+use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome};
 use crate::tool::node::Target;
-use crate::tool::node::arguments::with_watch;
 use crate::tool::node::status::members_of;
 
-pub(crate) fn command() -> Command {
-    with_watch(Command::new("members").about("List the servers of the committee as this node sees them"))
+/// List the servers of the committee as this node sees them.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    watch: Watch,
 }
 
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    watch::show(matches, environment, report).await
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    watch::show(&arguments.watch, environment, report).await
 }
 
 async fn report(target: &Target, json: bool) -> Result<String, CliError> {

@@ -2,23 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use clap::{ArgMatches, Command};
 use zipnet_link::status::Nodes;
 
-use super::watch;
+use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::node::Target;
-use crate::tool::node::arguments::with_watch;
 
-pub(crate) fn command() -> Command {
-    with_watch(Command::new("nodes").about(
-        "List the servers and the aggregator with address, build, log index, lag and uptime; run this on a \
-         server or an aggregator",
-    ))
+/// List the servers and the aggregator with address, build, log index, lag and uptime; run this on a server or an
+/// aggregator.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    watch: Watch,
 }
 
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    watch::show(matches, environment, report).await
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    watch::show(&arguments.watch, environment, report).await
 }
 
 async fn report(target: &Target, json: bool) -> Result<String, CliError> {

@@ -2,31 +2,30 @@
 
 use std::collections::BTreeMap;
 
-use clap::{Arg, ArgMatches, Command};
+use zipnet::Round;
 use zipnet_process::{admin, terminal};
 
 use crate::error::Outcome;
 use crate::tool::node;
-use crate::tool::node::arguments::with_node;
+use crate::tool::node::arguments::NodeFlags;
 use crate::tool::records::reader;
 
-pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("parts")
-            .about("Export a recent round's record with its aggregate and partials, for auditors"),
-    )
-    .arg(Arg::new("round").required(true).value_name("ROUND").value_parser(reader::round).help(
-        "Round, such as r7; must be one of the 8 most recent that this server saw from their \
-             start",
-    ))
+/// Export a recent round's record with its aggregate and partials, for auditors.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Round, such as r7; must be one of the 8 most recent that this server saw from their start.
+    #[arg(value_parser = reader::round)]
+    round: Round,
 }
 
 /// # Errors
 /// If the node does not answer, or does not hold that round's inputs.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::find(matches, environment).await?;
-    let round: zipnet::Round = *matches.get_one("round").expect("it is required");
-    let path = format!("/parts/{}", round.0);
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::find(&arguments.node, environment).await?;
+
+    let path = format!("/parts/{}", arguments.round.0);
     let print = |piece: &str| {
         terminal::raw_to_stdout(piece);
         !terminal::is_cut_off()

@@ -2,46 +2,42 @@
 
 use std::collections::BTreeMap;
 
-use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgMatches, Command};
 use serde_json::Value;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
+use crate::digits;
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::node;
-use crate::tool::node::arguments::{peer_argument, with_endpoint};
+use crate::tool::node::arguments::Query;
 use crate::tool::node::status::{members_of, server};
 
-pub(crate) fn command() -> Command {
-    with_endpoint(Command::new("plan").about(
-        "Predict how stopping, removing or adding a server, or replacing its disk, would affect rounds and \
-         the committee's majority; run this on a server",
-    ))
-    .arg(
-        Arg::new("step")
-            .required(true)
-            .value_name("STEP")
-            .help("The change to predict")
-            .value_parser(PossibleValuesParser::new(["stop", "replace-disk", "remove", "add"])),
-    )
-    .arg(peer_argument(
-        "Peer id or id prefix of a server; stop also accepts the aggregator [default: the queried node]",
-    ))
+/// Predict how stopping, removing or adding a server, or replacing its disk, would affect rounds and the
+/// committee's majority; run this on a server.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    query: Query,
+    /// The change to predict.
+    #[arg(value_parser = ["stop", "replace-disk", "remove", "add"])]
+    step: String,
+    /// Peer id or id prefix of a server; stop also accepts the aggregator [default: the queried node]
+    #[arg(value_parser = digits::parse::<String>)]
+    peer: Option<String>,
 }
 
 /// # Errors
 /// If the node does not answer.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let target = node::target(matches, environment).await?;
-    let step = matches.get_one::<String>("step").expect("it is required");
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let target = node::target(&arguments.query, environment).await?;
+    let step = &arguments.step;
     let status: Value = target.page("/status").await?;
-    let peer = match matches.get_one::<String>("peer") {
+    let peer = match &arguments.peer {
         Some(written) => server_or_aggregator(&status, written)?,
         None => status["peer"].as_str().unwrap_or_default().to_owned(),
     };
-    let format = if flags::is_json(matches) { "" } else { "?table" };
+    let format = if arguments.query.output.is_json() { "" } else { "?table" };
     let answer = target.ask(&format!("/plan/{step}/{peer}{format}")).await?;
-    if !flags::is_json(matches) {
+    if !arguments.query.output.is_json() {
         terminal::to_stdout(&terminal::fitted_to_stdout(&answer.body));
     } else if serde_json::from_str::<Value>(&answer.body).is_ok() {
         terminal::raw_to_stdout(&answer.body);

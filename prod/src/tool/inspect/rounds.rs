@@ -3,32 +3,32 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use clap::{ArgMatches, Command};
 use serde::Deserialize;
 use serde_json::Value;
-use zipnet_process::flags;
 
-use super::watch;
+use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome};
-use crate::tool::node::arguments::with_watch;
+use crate::tool::node::arguments::Query;
 use crate::tool::node::{self, Target};
 
 mod legacy;
 
-pub(crate) fn command() -> Command {
-    with_watch(Command::new("rounds").about("List this node's newest records, without their messages")).arg(
-        flags::switch("legacy").conflicts_with_all(["endpoint", "watch"]).help(
-            "Print the rounds and messages stored by release d345382, unverified; works while the \
-             server is stopped",
-        ),
-    )
+/// List this node's newest records, without their messages.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    watch: Watch,
+    /// Print the rounds and messages stored by release d345382, unverified; works while the server is stopped.
+    #[arg(long, conflicts_with_all = ["endpoint", "watch"])]
+    legacy: bool,
 }
 
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    if matches.get_flag("legacy") {
-        return legacy::rounds(&node::folder(matches, environment)?, flags::is_json(matches));
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    if arguments.legacy {
+        let Query { node, output, .. } = &arguments.watch.query;
+        return legacy::rounds(&node::folder(node, environment)?, output.is_json());
     }
-    watch::show(matches, environment, report).await
+    watch::show(&arguments.watch, environment, report).await
 }
 
 /// An entry of a node's `/records` page.

@@ -2,22 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use clap::{ArgMatches, Command};
 use zipnet_process::terminal;
 
-use super::watch;
+use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome};
 use crate::tool::node::Target;
-use crate::tool::node::arguments::with_watch;
 
-pub(crate) fn command() -> Command {
-    with_watch(
-        Command::new("status").about("Show the status of a node and, if rounds have stalled, the cause"),
-    )
+/// Show the status of a node and, if rounds have stalled, the cause.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    watch: Watch,
 }
 
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    watch::show(matches, environment, report).await
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    watch::show(&arguments.watch, environment, report).await
 }
 
 async fn report(target: &Target, json: bool) -> Result<String, CliError> {

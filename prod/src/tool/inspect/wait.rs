@@ -3,52 +3,43 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgMatches, Command};
+use clap::value_parser;
 use serde_json::Value;
 use zipnet_process::flags;
 
 use crate::error::{CliError, Outcome, bail};
-use crate::tool::node::arguments::with_endpoint;
+use crate::tool::node::arguments::Query;
 use crate::tool::node::status::{POLL, causes, seconds};
 use crate::tool::node::{self, NotFound};
 
-pub(crate) fn command() -> Command {
-    with_endpoint(Command::new("wait").about(
-        "Wait, by default for up to 60 s, for the condition that you name: this node is ready, has a \
-         leader, has a vote, or has seen more rounds finalized",
-    ))
-    .arg(
-        Arg::new("for")
-            .required(true)
-            .value_name("WHAT")
-            .value_parser(PossibleValuesParser::new(["ready", "leader", "vote", "rounds"]))
-            .help(
-                "ready: zipnet health succeeds; leader: the server has just heard from an elected leader or, if it leads, from a majority; vote: the server votes with \
-                 its current disk, and none of its old disks has a vote; rounds: --count more \
-                         rounds are finalized",
-            ),
-    )
-    .arg(
-        flags::option("count", "N")
-            .default_value("1")
-            .value_parser(clap::value_parser!(u64).range(1..))
-            .help("Number of rounds to wait for"),
-    )
-    .arg(flags::duration_option("within").default_value("60s").help("Timeout, such as 500ms, 60s or 2m"))
+/// Wait, by default for up to 60 s, for the condition that you name: this node is ready, has a leader, has a vote,
+/// or has seen more rounds finalized.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    query: Query,
+    /// ready: zipnet health succeeds; leader: the server has just heard from an elected leader or, if it leads,
+    /// from a majority; vote: the server votes with its current disk, and none of its old disks has a vote; rounds:
+    /// --count more rounds are finalized.
+    #[arg(value_parser = ["ready", "leader", "vote", "rounds"])]
+    what: String,
+    /// Number of rounds to wait for.
+    #[arg(long, value_name = "N", default_value = "1", value_parser = value_parser!(u64).range(1..))]
+    count: u64,
+    /// Timeout, such as 500ms, 60s or 2m.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "60s")]
+    within: Duration,
 }
 
 /// # Errors
 /// If the condition is not met in time. The message names what was still missing.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let within: Duration = *matches.get_one("within").expect("it has a default");
-    let count: u64 = *matches.get_one("count").expect("it has a default");
-    let what = matches.get_one::<String>("for").expect("it is required").as_str();
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let &Arguments { ref query, ref what, count, within } = arguments;
     let until = Instant::now() + within;
     let mut rounds = RoundsSeen::default();
     loop {
         // A node that is being started does not answer yet, and may have no folder.
-        let answer: Result<Value, CliError> = match node::target(matches, environment).await {
+        let answer: Result<Value, CliError> = match node::target(query, environment).await {
             Ok(target) => target.page("/status").await,
             Err(NotFound::Silent(error)) => Err(error),
             Err(NotFound::Wrong(error)) => return Err(error),
@@ -59,7 +50,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
                 if let Some(finalized) = page["finalized_count"].as_u64() {
                     rounds.look(finalized);
                 }
-                let met = match what {
+                let met = match what.as_str() {
                     "ready" => page["ready"] == true,
                     "leader" => page["leader_active"] == true,
                     "vote" => page["votes"] == true,

@@ -4,34 +4,50 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
-use clap::ArgMatches;
 use zipnet_process::{flags, terminal};
 
 use crate::error::{CliError, Outcome};
+use crate::tool::node::arguments::Query;
 use crate::tool::node::status::POLL;
 use crate::tool::node::{self, NotFound, Target};
 use crate::tool::signals;
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
+/// The flags of the commands that print a report.
+#[derive(clap::Args)]
+pub(super) struct Watch {
+    #[command(flatten)]
+    pub(super) query: Query,
+    /// Refresh the output until Ctrl-C [default: every 2s]
+    #[arg(
+        long,
+        value_name = "TIME",
+        value_parser = flags::duration,
+        num_args = 0..=1,
+        default_missing_value = "2s"
+    )]
+    watch: Option<Duration>,
+}
+
 /// Prints what `report` returns for the selected node. Its second argument is whether to return JSON.
 ///
 /// # Errors
 /// If the flags select no node. Without `--watch`, also if the node does not answer.
 pub(super) async fn show(
-    matches: &ArgMatches,
+    Watch { query, watch }: &Watch,
     environment: &BTreeMap<String, String>,
     report: impl AsyncFn(&Target, bool) -> Result<String, CliError>,
 ) -> Outcome {
-    let json = flags::is_json(matches);
+    let json = query.output.is_json();
     let look = async || -> Result<String, NotFound> {
-        let target = node::target(matches, environment).await?;
+        let target = node::target(query, environment).await?;
         let text = report(&target, json).await;
         // Filtered here, because the sequence that clears the screen is printed with it.
         text.map(|text| if json { text } else { terminal::escape(&text).into_owned() })
             .map_err(NotFound::Silent)
     };
-    let Some(interval) = matches.get_one::<Duration>("watch") else {
+    let Some(interval) = watch else {
         terminal::raw_to_stdout(&look().await?);
         return Ok(0);
     };

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::ArgMatches;
 use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 use zipnet_facts::variable::PROXY;
 
 use crate::tool::shell::word;
@@ -14,13 +14,12 @@ use crate::tool::shell::word;
 pub(super) struct Options {
     /// Each flag's name, and the words that repeat it.
     typed: Vec<(String, String)>,
-    inherits_proxy: bool,
 }
 
-impl Options {
-    pub(super) fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Self {
+impl FromArgMatches for Options {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let mut typed = Vec::new();
-        for argument in super::command().get_arguments() {
+        for argument in super::Arguments::augment_args(Command::new("join")).get_arguments() {
             let id = argument.get_id().as_str();
             let Some(name) = argument.get_long().filter(|name| *name != "state-dir") else { continue };
             if matches.value_source(id) != Some(ValueSource::CommandLine) {
@@ -36,22 +35,39 @@ impl Options {
             }
         }
 
-        let inherits_proxy = environment.get(PROXY).is_some_and(|url| !url.is_empty());
-        Self { typed, inherits_proxy }
+        Ok(Self { typed })
     }
 
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+/// They add no flag.
+impl Args for Options {
+    fn augment_args(command: Command) -> Command {
+        command
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        command
+    }
+}
+
+impl Options {
     /// The lines that continue a command, without the flags that it has or cannot take.
     pub(super) fn except(&self, names: &[&str]) -> String {
         let kept = self.typed.iter().filter(|(name, _)| !names.contains(&name.as_str()));
         kept.map(|(_, words)| format!(" \\\n    {words}")).collect()
     }
+}
 
-    /// The line that follows the commands, if any. The variable's value may hold a password, so it is not shown.
-    pub(super) fn reminder(&self) -> String {
-        if self.inherits_proxy {
-            format!("\nSet {PROXY} again, because it was not stored.")
-        } else {
-            String::new()
-        }
+/// The line that follows the commands, if any. The variable's value may hold a password, so it is not shown.
+pub(super) fn reminder(environment: &BTreeMap<String, String>) -> String {
+    if environment.get(PROXY).is_some_and(|url| !url.is_empty()) {
+        format!("\nSet {PROXY} again, because it was not stored.")
+    } else {
+        String::new()
     }
 }

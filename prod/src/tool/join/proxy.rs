@@ -4,14 +4,15 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::{Arg, ArgMatches};
+use clap::Arg;
 use zipnet_facts::variable::PROXY;
 use zipnet_link::config::ProxyChoice;
 
 use super::folder::MemberFolder;
 use super::{DISCARDS, memberships, say, warn};
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::proxy;
+use crate::tool::proxy::{self, ProxyFlag};
+use crate::tool::table::{Table, Values};
 
 /// This file says how the running program connects, which may no longer be the account's choice.
 const IN_USE: &str = "proxy-in-use";
@@ -22,23 +23,27 @@ pub(super) struct MemberProxy {
     has_flag: bool,
 }
 
-pub(super) fn argument() -> Arg {
-    proxy::argument().help(
-        "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor. The choice is stored for all your \
-         zipnet programs, and `none` ends it. Pass a URL with a password in ZIPNET_PROXY [default: the last choice, \
-         ZIPNET_PROXY or all_proxy]",
-    )
+/// The flag of the command that stores its choice.
+pub(super) struct StoredProxyFlag;
+
+impl Table for StoredProxyFlag {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        let help = "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor. The choice is stored \
+        for all your zipnet programs, and `none` ends it. Pass a URL with a password in ZIPNET_PROXY \
+        [default: the last choice, ZIPNET_PROXY or all_proxy]";
+        ProxyFlag::arguments().map(move |argument| argument.help(help))
+    }
 }
 
 /// Whether the member has named a proxy for this program in particular.
-pub(super) fn is_given(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> bool {
-    matches.contains_id(PROXY) || environment.get(PROXY).is_some_and(|url| !url.is_empty())
+pub(super) fn is_given(flags: &Values<StoredProxyFlag>, environment: &BTreeMap<String, String>) -> bool {
+    flags.contains_key(PROXY) || environment.get(PROXY).is_some_and(|url| !url.is_empty())
 }
 
 impl MemberProxy {
-    pub(super) fn choose(matches: &ArgMatches, folder: &Path) -> Result<Self, CliError> {
-        let choice = proxy::choose(matches, Some(folder))?;
-        Ok(Self { choice, has_flag: matches.contains_id(PROXY) })
+    pub(super) fn choose(flags: &Values<StoredProxyFlag>, folder: &Path) -> Result<Self, CliError> {
+        let choice = proxy::choose(flags, Some(folder))?;
+        Ok(Self { choice, has_flag: flags.contains_key(PROXY) })
     }
 
     /// Fails unless the program that runs in this folder connects as chosen, because it cannot follow a change.

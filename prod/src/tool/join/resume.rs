@@ -9,7 +9,7 @@ use zipnet_link::config::descriptor::Descriptor;
 
 use super::folder::is_request;
 use super::memberships::{self, KnownMembership};
-use super::options::Options;
+use super::options::{Options, reminder};
 use crate::error::CliError;
 use crate::tool::descriptor;
 use crate::tool::shell::word;
@@ -30,7 +30,7 @@ pub(super) fn folder(
     let advice = format!(
         "Get the operators' descriptor and its fingerprint, and run:\n  {}{}",
         command_with_descriptor(&folder, options),
-        options.reminder()
+        reminder(environment)
     );
     if !has_descriptor(&folder) {
         return Err(usage(format!("there is no descriptor in {}\n{advice}", word(&folder))));
@@ -44,17 +44,17 @@ pub(super) fn folder(
 fn only_membership(options: &Options, environment: &BTreeMap<String, String>) -> Result<PathBuf, CliError> {
     let known = Vec::from_iter(memberships::all(environment));
     let heading = match &known[..] {
-        [] => return Err(no_membership(options)),
+        [] => return Err(no_membership(options, environment)),
         // A folder that `zipnet join` has never used may be that of a `zipnet-client`.
         [only] if super::owns(&only.folder) => return Ok(only.folder.clone()),
         [_] => "you have not run zipnet join with a descriptor yet, or its files are gone.",
         _ => "you have several memberships. Choose one.",
     };
     let choices = String::from_iter(known.iter().map(|membership| choice(membership, options)));
-    Err(usage(format!("{heading}{choices}{}", options.reminder())))
+    Err(usage(format!("{heading}{choices}{}", reminder(environment))))
 }
 
-fn no_membership(options: &Options) -> CliError {
+fn no_membership(options: &Options, environment: &BTreeMap<String, String>) -> CliError {
     let for_member = options.except(&["fingerprint"]);
     let for_founder = options.except(&["fingerprint", "install-service", "request-to"]);
     usage(format!(
@@ -63,7 +63,7 @@ fn no_membership(options: &Options) -> CliError {
          {WITH_DESCRIPTOR}{for_member}\n\
          As a founding member, before there is a descriptor, run:\n  \
          zipnet join --instance NAME --request-to YOUR-NAME.request{for_founder}{}",
-        options.reminder()
+        reminder(environment)
     ))
 }
 

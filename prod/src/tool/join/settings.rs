@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgMatches};
+use clap::Arg;
 use zipnet::Config;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
@@ -16,16 +16,17 @@ use super::folder::MemberFolder;
 use crate::error::CliError;
 use crate::tool::descriptor::FILE;
 use crate::tool::descriptor::client_settings::flag;
+use crate::tool::table::{Table, Values};
 
 /// The values that the member has chosen.
 pub(super) struct Settings(Vec<(&'static Variable, String)>);
 
 impl Settings {
     /// Only `ZIPNET_LISTEN` is taken from the environment, because a forgotten variable must not set a member apart.
-    pub(super) fn read(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Self {
+    pub(super) fn read(flags: &Values<Self>, environment: &BTreeMap<String, String>) -> Self {
         let given = |variable: &'static Variable| {
             let inherited = environment.get(LISTEN).filter(|_| variable.name == LISTEN);
-            let value = matches.get_one::<String>(variable.name).or(inherited)?;
+            let value = flags.get(variable.name).or(inherited)?;
             match value.rsplit_once(':') {
                 // The variable may be meant for another node on this machine.
                 Some((host, _)) if variable.name == LISTEN => Some((variable, format!("{host}:0"))),
@@ -76,9 +77,10 @@ impl Settings {
     }
 }
 
-pub(super) fn arguments() -> impl Iterator<Item = Arg> {
-    let recommended = ClientSettings::recommended();
-    variables().map(move |variable| {
+impl Table for Settings {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        let recommended = ClientSettings::recommended();
+        variables().map(move |variable| {
         let help = match recommended.get(variable.name) {
             Some(value) => format!("{} [default: the descriptor's, or else {value}]", variable.help),
             None if variable.name == LISTEN => {
@@ -90,6 +92,7 @@ pub(super) fn arguments() -> impl Iterator<Item = Arg> {
         };
         flags::argument(variable).help(help).help_heading("Settings that most members do not need")
     })
+    }
 }
 
 /// The settings that have a flag.

@@ -1,49 +1,36 @@
-//! The flags that select a running node, and others that the commands for nodes share.
+//! The flags that select a running node.
 
-use clap::{Arg, Command};
+use std::path::PathBuf;
+
 use zipnet_link::config::parse_address;
-use zipnet_process::flags;
+use zipnet_process::flags::Output;
 
-use crate::digits;
-
-/// Adds the flags that select a node on this machine.
-pub(crate) fn with_node(command: Command) -> Command {
-    command
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .help("State folder of the node; the variable is ZIPNET_STATE_DIR"),
-        )
-        .arg(flags::option("instance", "NAME").help(
-            "Select the only node of this instance that uses the default state folder; the variable is \
-             ZIPNET_INSTANCE",
-        ))
+/// The flags that select a node on this machine.
+#[derive(clap::Args)]
+pub(crate) struct NodeFlags {
+    /// State folder of the node; the variable is ZIPNET_STATE_DIR.
+    #[arg(long, value_name = "FOLDER")]
+    pub(crate) state_dir: Option<PathBuf>,
+    /// Select the only node of this instance that uses the default state folder; the variable is ZIPNET_INSTANCE.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) instance: Option<String>,
 }
 
-/// Like [`with_node`], and adds `--format`.
-pub(crate) fn with_format(command: Command) -> Command {
-    with_node(command).arg(flags::format_argument())
-}
-
-/// Like [`with_format`], and adds `--endpoint`, for commands that only read.
-pub(crate) fn with_endpoint(command: Command) -> Command {
-    with_format(command).arg(endpoint_argument())
-}
-
-/// Like [`with_endpoint`], and adds `--watch`.
-pub(crate) fn with_watch(command: Command) -> Command {
-    let watch = flags::duration_option("watch").num_args(0..=1).default_missing_value("2s");
-    with_endpoint(command).arg(watch.help("Refresh the output until Ctrl-C [default: every 2s]"))
-}
-
-pub(crate) fn endpoint_argument() -> Arg {
-    flags::option("endpoint", "HOST:PORT")
-        .value_parser(endpoint)
-        .conflicts_with_all(["state-dir", "instance"])
-        .help("Query a node at its ZIPNET_METRICS address")
-}
-
-pub(crate) fn peer_argument(help: &'static str) -> Arg {
-    Arg::new("peer").value_name("PEER").value_parser(digits::parse::<String>).help(help)
+/// The flags of the commands that only read, and so can also ask a node elsewhere.
+#[derive(clap::Args)]
+pub(crate) struct Query {
+    #[command(flatten)]
+    pub(crate) node: NodeFlags,
+    #[command(flatten)]
+    pub(crate) output: Output,
+    /// Query a node at its ZIPNET_METRICS address.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        value_parser = endpoint,
+        conflicts_with_all = ["state_dir", "instance"]
+    )]
+    pub(crate) endpoint: Option<String>,
 }
 
 /// Reads `--endpoint`: `host:port`, or the same as a URL.

@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clap::{Arg, ArgGroup, ArgMatches, Command};
+use clap::{ArgGroup, value_parser};
 use tokio::task::block_in_place;
 use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Doubt, Reader};
@@ -20,7 +20,7 @@ use zipnet_reader::{Catalog, Delivered, Queue, Retention, Writer};
 use zipnet_transport::archive::Folder;
 use zipnet_transport::http::redacted;
 
-use super::reader;
+use super::reader::{self, ReaderFlags};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
 
@@ -29,71 +29,62 @@ mod inspect;
 /// How often expired files are deleted while no record arrives.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
-pub(crate) fn command() -> Command {
-    let command = Command::new("archive")
-        .about("Follow an instance and store its signed records in a folder, which any web server can serve to readers")
-        .after_help(
-            "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, \
-             2 invalid arguments, 78 invalid or missing value.",
-        )
-        .arg(
-            Arg::new("folder")
-                .required(true)
-                .value_name("FOLDER")
-                .value_parser(clap::value_parser!(PathBuf))
-                .help("Folder of the archive; it is created if necessary"),
-        )
-        .arg(
-            flags::long_duration_option("keep")
-                .help("Delete files that were last written this long ago, such as 30d [default: never]"),
-        )
-        .arg(
-            flags::option("keep-rounds", "N")
-                .value_parser(clap::value_parser!(u64).range(1..))
-                .help("Delete files that are at least this many rounds old [default: never]"),
-        )
-        .arg(
-            flags::option("metrics", "ADDR")
-                .help("Serve /metrics, /status, /readyz and /livez at this address"),
-        )
-        .arg(
-            flags::switch("list")
-                .help("Print the last confirmed position of each log, oldest first, and exit"),
-        )
-        .arg(flags::switch("verify").help("Verify every record against the descriptor or the pins, and exit"))
-        .arg(flags::switch("reindex").help("Rebuild the index from the files, and exit"))
-        .group(ArgGroup::new("task").args(["list", "verify", "reindex"]).conflicts_with_all([
-            "keep",
-            "keep-rounds",
-            "metrics",
-        ]));
-    reader::arguments(
-        command,
-        "Read the current log again from this round, to fill gaps from other archives [default: resume]",
-    )
+/// Follow an instance and store its signed records in a folder, which any web server can serve to readers.
+#[derive(clap::Args)]
+#[command(
+    group = ArgGroup::new("task")
+        .args(["list", "verify", "reindex"])
+        .conflicts_with_all(["keep", "keep_rounds", "metrics"]),
+    mut_arg("from", |from| from.help(
+        "Read the current log again from this round, to fill gaps from other archives [default: resume]"
+    )),
+    after_help = "Exit codes: 0 success or stopped by a signal, 1 failure or stopped while catching up, 2 invalid \
+        arguments, 78 invalid or missing value."
+)]
+pub(crate) struct Arguments {
+    /// Folder of the archive; it is created if necessary.
+    folder: PathBuf,
+    /// Delete files that were last written this long ago, such as 30d [default: never]
+    #[arg(long, value_name = "TIME", value_parser = flags::long_duration)]
+    keep: Option<Duration>,
+    /// Delete files that are at least this many rounds old [default: never]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    keep_rounds: Option<u64>,
+    /// Serve /metrics, /status, /readyz and /livez at this address.
+    #[arg(long, value_name = "ADDR")]
+    metrics: Option<String>,
+    /// Print the last confirmed position of each log, oldest first, and exit.
+    #[arg(long)]
+    list: bool,
+    /// Verify every record against the descriptor or the pins, and exit.
+    #[arg(long)]
+    verify: bool,
+    /// Rebuild the index from the files, and exit.
+    #[arg(long)]
+    reindex: bool,
+    #[command(flatten)]
+    reader: ReaderFlags,
 }
 
 /// Archives until a signal arrives.
 ///
 /// # Errors
 /// If the folder cannot be written, or no node answers.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = matches.get_one::<PathBuf>("folder").expect("clap requires it");
-    let [lists, verifies, reindexes] = ["list", "verify", "reindex"].map(|task| matches.get_flag(task));
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let &Arguments { ref folder, list: lists, verify: verifies, reindex: reindexes, .. } = arguments;
     if (lists || verifies || reindexes) && !folder.is_dir() {
         bail!("{} is not a folder", redacted(&folder.to_string_lossy()));
     }
     if lists {
         return inspect::list(folder);
     }
-    let mut config = reader::checked_config(matches, environment, verifies || reindexes)?;
+    let mut config = reader::checked_config(&arguments.reader, environment, verifies || reindexes)?;
     if verifies {
         return inspect::verify(folder, config).await;
     }
     let failed = || write_failure(folder);
     let mut asked = pin!(signals::termination()?);
-    let retention =
-        Retention { age: matches.get_one("keep").copied(), rounds: matches.get_one("keep-rounds").copied() };
+    let retention = Retention { age: arguments.keep, rounds: arguments.keep_rounds };
     let mut writer = open(folder, &config, retention).with_context(failed)?;
     if reindexes {
         for loss in writer.accept_losses().with_context(failed)? {
@@ -103,12 +94,12 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let positions = writer.catalog().positions().with_context(failed)?;
     if let Some((log, round, _)) =
-        positions.current().map(|it| it.parts()).filter(|_| !matches.contains_id("from"))
+        positions.current().map(|it| it.parts()).filter(|_| arguments.reader.from.is_none())
     {
         terminal::to_stderr(&format!("note: resuming after {round} of log {}", log.short()));
         config = config.archive_positions(positions.clone());
     }
-    let has_start = positions.current().is_some() || matches.contains_id("from");
+    let has_start = positions.current().is_some() || arguments.reader.from.is_some();
     let queued = folder.join(QUEUE);
     let queue = Queue::open(Box::new(Folder::unlocked(&queued)), writer.catalog())
         .path_context("failed to read", &queued)?;
@@ -117,7 +108,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         () = &mut asked => return reader::stopped_while_connecting(has_start),
     };
     let counters = Arc::new(Counters::default());
-    if let Some((address, (handle, feed))) = matches.get_one::<String>("metrics").zip(reader.node()) {
+    if let Some((address, (handle, feed))) = arguments.metrics.as_ref().zip(reader.node()) {
         let refused = || format!("failed to listen on --metrics {address}");
         let listener = listen(address).await.with_context(refused)?;
         terminal::to_stderr(&format!(
@@ -131,7 +122,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
     }
     let mut files = Files { folder, writer, queue, retention };
     let outcome = tokio::select! {
-        outcome = follow(&mut reader, &mut files, &counters, matches.get_flag("stop-at-gap")) => outcome,
+        outcome = follow(&mut reader, &mut files, &counters, arguments.reader.stop_at_gap) => outcome,
         () = asked => Ok(()),
     };
     let is_behind = reader.node().is_some_and(|(_, feed)| feed.is_behind());

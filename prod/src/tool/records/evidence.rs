@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgMatches, Command};
 use serde::{Deserialize, Serialize};
 use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
 use zipnet_core::crypto::key::Signature;
@@ -101,33 +100,23 @@ pub(super) fn write(folder: &Path, pair: &Contradiction) -> Result<PathBuf, CliE
     Ok(path)
 }
 
-pub(crate) fn command() -> Command {
-    Command::new("evidence")
-        .about("Check evidence that a server signed conflicting records")
-        .subcommand_required(true)
-        .subcommand(
-            Command::new("verify")
-                .about(
-                    "Check whether a file proves that a server signed two different records for one round; \
-                 works offline",
-                )
-                .after_help("Exit codes: 0 the evidence is valid, 1 it is not, 2 invalid arguments.")
-                .arg(
-                    Arg::new("file")
-                        .required(true)
-                        .value_name("FILE")
-                        .help("File written by zipnet tail --evidence"),
-                ),
-        )
+/// Check evidence that a server signed conflicting records.
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    Verify(Arguments),
+}
+
+/// Check whether a file proves that a server signed two different records for one round; works offline.
+#[derive(clap::Args)]
+#[command(after_help = "Exit codes: 0 the evidence is valid, 1 it is not, 2 invalid arguments.")]
+pub(crate) struct Arguments {
+    /// File written by zipnet tail --evidence.
+    file: PathBuf,
 }
 
 /// # Errors
 /// If the file is not a valid proof.
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let Some(("verify", matches)) = matches.subcommand() else {
-        unreachable!("clap requires the command");
-    };
-    let path = Path::new(matches.get_one::<String>("file").expect("it is required"));
+pub(crate) fn run(Command::Verify(Arguments { file: path }): &Command) -> Outcome {
     let pair = read(path).with_context(|| format!("{} is not valid evidence", path.display()))?;
     terminal::to_stdout(&sentence(&pair));
     Ok(0)

@@ -5,8 +5,10 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
-use clap::{ArgAction, ArgMatches, Command};
+use clap::Arg;
+use clap::builder::NonEmptyStringValueParser;
 use zipnet::{Config, ConnectError, Mistakes, Reader, Round};
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
@@ -21,6 +23,8 @@ use zipnet_reader::Positions;
 use zipnet_transport::addresses::instance_folder;
 
 use crate::error::{CliError, Outcome};
+use crate::tool::proxy::ProxyFlag;
+use crate::tool::table::{Table, Values};
 use crate::tool::{join, node, proxy};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine. Only a private
@@ -45,45 +49,55 @@ const READ: [&str; 17] = [
     TCP,
 ];
 
-/// Adds the flags of a reader. `from` is the help of `--from`.
-pub(super) fn arguments(mut command: Command, from: &'static str) -> Command {
-    for variable in READ.into_iter().filter_map(Variable::named) {
-        let help = match variable.name {
-            SERVERS => {
-                "Servers that must be in every roster; a majority of them must have signed each record"
-            }
-            _ => variable.help,
-        };
-        let help = format!("{help}; the variable is {}", variable.name);
-        command = command.arg(flags::argument(variable).help(help));
-    }
-    let secret_file = Variable::named(SECRET_FILE).expect("it is in the table");
-    command
-        .arg(proxy::argument())
-        .arg(flags::argument(secret_file).help(
+/// The flags of a reader.
+#[derive(clap::Args)]
+pub(super) struct ReaderFlags {
+    #[command(flatten)]
+    variables: Values<ReaderVariables>,
+    #[arg(
+        long,
+        value_name = "ADDR",
+        help = "Address to bind to, for example because of a firewall [default: [::]:0]"
+    )]
+    listen: Option<SocketAddr>,
+    /// Keep the address book and the operators' statements in this folder [default: in memory]
+    #[arg(long, value_name = "FOLDER")]
+    state_dir: Option<PathBuf>,
+    /// URL or folder of an archive to fill gaps from, before those of the descriptor and the aggregator's history;
+    /// repeatable.
+    #[arg(long, value_name = "URL", value_parser = NonEmptyStringValueParser::new())]
+    pub(super) archive: Vec<String>,
+    /// Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]
+    #[arg(long, value_name = "TIME", value_parser = flags::long_duration)]
+    archive_wait: Option<Duration>,
+    /// Exit with 1 at a gap instead of continuing after it, so that the next run tries again.
+    #[arg(long)]
+    pub(super) stop_at_gap: bool,
+    /// First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]
+    #[arg(long, value_name = "ROUND", value_parser = round)]
+    pub(super) from: Option<Round>,
+}
+
+/// The flags that stand for variables.
+struct ReaderVariables;
+
+impl Table for ReaderVariables {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        let described = READ.into_iter().filter_map(Variable::named).map(|variable| {
+            let help = match variable.name {
+                SERVERS => {
+                    "Servers that must be in every roster; a majority of them must have signed each record"
+                }
+                _ => variable.help,
+            };
+            flags::argument(variable).help(format!("{help}; the variable is {}", variable.name))
+        });
+        let secret_file = flags::argument(Variable::named(SECRET_FILE).expect("it is in the table")).help(
             "Secret of a member or a listed reader, for a private instance; the variable is ZIPNET_SECRET_FILE \
              [default: that of your membership]",
-        ))
-        .arg(
-            flags::option("listen", "ADDR")
-                .value_parser(clap::value_parser!(SocketAddr))
-                .help("Address to bind to, for example because of a firewall [default: [::]:0]"),
-        )
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .help("Keep the address book and the operators' statements in this folder [default: in memory]"),
-        )
-        .arg(
-            flags::option("archive", "URL")
-                .action(ArgAction::Append)
-                .value_parser(clap::builder::NonEmptyStringValueParser::new())
-                .help("URL or folder of an archive to fill gaps from, before those of the descriptor and the aggregator's history; repeatable"),
-        )
-        .arg(flags::long_duration_option("archive-wait").help(
-            "Retry archives that are unavailable or lag for this long before reporting a gap [default: 10m]",
-        ))
-        .arg(flags::switch("stop-at-gap").help("Exit with 1 at a gap instead of continuing after it, so that the next run tries again"))
-        .arg(flags::option("from", "ROUND").value_parser(round).help(from))
+        );
+        described.chain(ProxyFlag::arguments()).chain([secret_file])
+    }
 }
 
 /// The error of `--stop-at-gap`.
@@ -111,42 +125,45 @@ pub(crate) fn round(text: &str) -> Result<Round, &'static str> {
 }
 
 /// Whether a variable is set, by its flag or in the environment.
-pub(super) fn is_set(matches: &ArgMatches, environment: &BTreeMap<String, String>, variable: &str) -> bool {
-    matches.contains_id(variable) || environment.contains_key(variable)
+pub(super) fn is_set(
+    arguments: &ReaderFlags,
+    environment: &BTreeMap<String, String>,
+    variable: &str,
+) -> bool {
+    arguments.variables.contains_key(variable) || environment.contains_key(variable)
 }
 
 /// Like [`config`], with a warning if the reader has no node to contact.
 pub(super) fn checked_config(
-    matches: &ArgMatches,
+    arguments: &ReaderFlags,
     environment: &BTreeMap<String, String>,
     is_offline: bool,
 ) -> Result<Config, CliError> {
-    if ![INSTANCE, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable)) {
+    if ![INSTANCE, DESCRIPTOR].iter().any(|variable| is_set(arguments, environment, variable)) {
         return Err(CliError::config([
             "name the instance's descriptor with --descriptor, or in ZIPNET_DESCRIPTOR",
         ]));
     }
     if !is_offline
-        && ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(matches, environment, variable))
-        && !matches.contains_id("state-dir")
+        && ![BOOTSTRAP, DESCRIPTOR].iter().any(|variable| is_set(arguments, environment, variable))
+        && arguments.state_dir.is_none()
     {
         terminal::to_stderr("warning: --bootstrap is not set, so this reader has no node to contact");
     }
-    let mut variables = variables(matches, environment);
+    let mut variables = variables(arguments, environment);
     let access = match load_descriptor(&mut variables) {
         Some(descriptor) if descriptor.is_private && !is_offline => {
-            PrivateAccess::find(&descriptor, matches, environment)?
+            PrivateAccess::find(&descriptor, arguments, environment)?
         }
         Some(_) | None => PrivateAccess::default(),
     };
-    variables
-        .extend(matches.get_one::<String>(SECRET_FILE).map(|path| (SECRET_FILE.to_owned(), path.clone())));
+    variables.extend(arguments.variables.get(SECRET_FILE).map(|path| (SECRET_FILE.to_owned(), path.clone())));
     variables.extend(access.secret);
 
     let explain = |mistakes: Mistakes| CliError::config(mistakes.to_string().lines());
-    let config = config(&variables, matches).map_err(explain)?.client_folders(access.client_folders);
+    let config = config(&variables, arguments).map_err(explain)?.client_folders(access.client_folders);
     let key_folder = variables.get(SECRET_FILE).and_then(|file| Path::new(file).parent());
-    let proxy = proxy::choose(matches, key_folder.or(access.member_folder.as_deref()))?;
+    let proxy = proxy::choose(&arguments.variables, key_folder.or(access.member_folder.as_deref()))?;
     config.proxy(&proxy.danger_text()).map_err(explain)
 }
 
@@ -172,12 +189,12 @@ struct PrivateAccess {
 impl PrivateAccess {
     fn find(
         descriptor: &Descriptor,
-        matches: &ArgMatches,
+        arguments: &ReaderFlags,
         environment: &BTreeMap<String, String>,
     ) -> Result<Self, CliError> {
         let client_folders = Vec::from_iter(environment.get(STATE_DIR).map(PathBuf::from));
         let mut access = Self { client_folders, ..Self::default() };
-        if matches.contains_id(SECRET_FILE) {
+        if arguments.variables.contains_key(SECRET_FILE) {
             return Ok(access);
         }
 
@@ -198,28 +215,31 @@ impl PrivateAccess {
 
 /// The values of the variables that a reader uses, from their flags or the environment.
 pub(super) fn variables(
-    matches: &ArgMatches,
+    arguments: &ReaderFlags,
     environment: &BTreeMap<String, String>,
 ) -> BTreeMap<String, String> {
-    let value = |name: &str| matches.get_one::<String>(name).or_else(|| environment.get(name)).cloned();
+    let value = |name: &str| arguments.variables.get(name).or_else(|| environment.get(name)).cloned();
     READ.into_iter().filter_map(|name| Some((name.to_owned(), value(name)?))).collect()
 }
 
-pub(super) fn config(variables: &BTreeMap<String, String>, matches: &ArgMatches) -> Result<Config, Mistakes> {
+pub(super) fn config(
+    variables: &BTreeMap<String, String>,
+    arguments: &ReaderFlags,
+) -> Result<Config, Mistakes> {
     let mut config = Config::from_variables(variables)?;
-    if let Some(address) = matches.get_one::<SocketAddr>("listen") {
+    if let Some(address) = &arguments.listen {
         config = config.listen(*address);
     }
-    if let Some(from) = matches.get_one::<Round>("from") {
+    if let Some(from) = &arguments.from {
         config = config.from(*from);
     }
-    if let Some(wait) = matches.get_one("archive-wait") {
+    if let Some(wait) = &arguments.archive_wait {
         config = config.archive_wait(*wait);
     }
-    if let Some(folder) = matches.get_one::<String>("state-dir") {
-        config = config.state_dir(Path::new(folder));
+    if let Some(folder) = &arguments.state_dir {
+        config = config.state_dir(folder);
     }
-    Ok(matches.get_many::<String>("archive").into_iter().flatten().fold(config, Config::archive))
+    Ok(arguments.archive.iter().fold(config, Config::archive))
 }
 
 /// Starts a reader that prints its warnings.

@@ -1,60 +1,73 @@
 //! `zipnet receipt`: inclusion proofs, which show offline that a message was broadcast.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::signatures::checkpoint::verifier_key;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
-use zipnet_process::{flags, terminal};
+use zipnet_process::flags::{self, Peers};
+use zipnet_process::terminal;
 use zipnet_reports_format::input;
 
 use super::message;
 use crate::error::{CliError, Context as _, Outcome};
 use crate::tool::descriptor;
 
-pub(crate) fn command() -> Command {
-    let servers = flags::peer_list("servers").required_unless_present("descriptor");
-    let descriptor = flags::option("descriptor", "FILE")
-        .help("Use the servers that this instance descriptor pins, besides any in --servers");
-    Command::new("receipt")
-        .about("Check receipts, which prove that a message was broadcast")
-        .subcommand_required(true)
-        .subcommand(
-            Command::new("verify")
-                .about("Check that all servers that you name have signed each receipt, and if so print its message; works offline")
-                .after_help("Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, \
-                     78 invalid or missing value.")
-                .arg(Arg::new("file").required(true).action(ArgAction::Append).value_name("FILE").help("Files written by zipnet tail --receipts"))
-                .arg(servers.clone().help("Servers that must all have signed, separated by commas"))
-                .arg(descriptor.clone()),
-        )
-        .subcommand(
-            Command::new("keys")
-                .about("Print the public keys of the servers that you name in the signed-note format, for other tools that verify receipts")
-                .arg(servers.help("Peer ids of the servers, separated by commas"))
-                .arg(descriptor),
-        )
+/// Check receipts, which prove that a message was broadcast.
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    Verify(Verify),
+    Keys(Keys),
+}
+
+/// Check that all servers that you name have signed each receipt, and if so print its message; works offline.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit codes: 0 the receipts are valid, 1 a receipt is not, 2 invalid arguments, 78 invalid or \
+        missing value."
+)]
+pub(crate) struct Verify {
+    /// Files written by zipnet tail --receipts.
+    #[arg(required = true)]
+    file: Vec<PathBuf>,
+    /// Servers that must all have signed, separated by commas.
+    #[arg(long, value_name = "PEERS", value_parser = flags::peers, required_unless_present = "descriptor")]
+    servers: Vec<Peers>,
+    /// Use the servers that this instance descriptor pins, besides any in --servers.
+    #[arg(long, value_name = "FILE")]
+    descriptor: Option<PathBuf>,
+}
+
+/// Print the public keys of the servers that you name in the signed-note format, for other tools that verify
+/// receipts.
+#[derive(clap::Args)]
+pub(crate) struct Keys {
+    /// Peer ids of the servers, separated by commas.
+    #[arg(long, value_name = "PEERS", value_parser = flags::peers, required_unless_present = "descriptor")]
+    servers: Vec<Peers>,
+    /// Use the servers that this instance descriptor pins, besides any in --servers.
+    #[arg(long, value_name = "FILE")]
+    descriptor: Option<PathBuf>,
 }
 
 /// Verifies files, or prints the servers' keys.
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let Some((name, matches)) = matches.subcommand() else { unreachable!("clap requires a command") };
-    let mut servers: Vec<PeerId> = flags::listed(matches, "servers").map(|server| server.peer).collect();
-    let operators =
-        matches.get_one::<String>("descriptor").map(Path::new).map(descriptor::operators).transpose()?;
+pub(crate) fn run(command: &Command) -> Outcome {
+    let (Command::Verify(Verify { servers, descriptor, .. }) | Command::Keys(Keys { servers, descriptor })) =
+        command;
+    let mut servers = Vec::from_iter(servers.iter().flatten().map(|server| server.peer));
+    let operators = descriptor.as_deref().map(descriptor::operators).transpose()?;
     if let Some(operators) = &operators {
         let pinned = operators.pins(&[].into()).servers;
         servers.retain(|server| !pinned.contains(server));
         servers.extend(pinned);
     }
-    if name == "keys" {
+    let Command::Verify(Verify { file: paths, .. }) = command else {
         servers.iter().for_each(|server| terminal::to_stdout(&format!("{}\n", verifier_key(server))));
         return Ok(0);
-    }
+    };
     let mut code = 0;
-    for path in matches.get_many::<String>("file").expect("it is required") {
+    for path in paths {
         match verify(path, &servers, operators.as_ref().map(|it| it.instance())) {
             Ok(said) => terminal::raw_to_stdout(&said),
             Err(reason) => {
@@ -66,8 +79,9 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
     Ok(code)
 }
 
-fn verify(path: &str, servers: &[PeerId], instance: Option<&Instance>) -> Result<String, CliError> {
-    let proof = read(Path::new(path)).with_context(|| format!("{path} is not a receipt"))?;
+fn verify(file: &Path, servers: &[PeerId], instance: Option<&Instance>) -> Result<String, CliError> {
+    let path = file.display();
+    let proof = read(file).with_context(|| format!("{path} is not a receipt"))?;
     let (log, round) = proof.verify(servers).prefix(format!("{path} fails to"))?;
     if let Some(instance) = instance.filter(|instance| instance.is_foreign(log)) {
         return Err(format!("{path} is a receipt of another instance than {instance}").into());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
-use clap::{ArgMatches, Command};
+use clap::value_parser;
 use zipnet::{Broadcast, Decoding, Digest, Doubt, Reader, Refused, Round};
 use zipnet_facts::variable::DESCRIPTOR;
 use zipnet_process::{flags, terminal};
@@ -13,6 +13,7 @@ use zipnet_process::{flags, terminal};
 use self::bookmark::Bookmark;
 use self::filter::Filter;
 use self::style::{Style, gap};
+use super::reader::ReaderFlags;
 use super::{evidence, message, reader, receipt};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
@@ -25,73 +26,64 @@ pub(crate) mod style;
 /// The longest wait for the first link. A shorter `--within` lowers it.
 const CONNECT: Duration = Duration::from_secs(30);
 
-pub(crate) fn command() -> Command {
-    let command = Command::new("tail")
-        .about(
-            "Print the messages of recent rounds and then of each new one, verifying the servers' signatures",
-        )
-        .after_help(
-            "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds \
-             arrived, or a backlog was left unread, 2 invalid arguments, 78 invalid or missing value.",
-        );
-    let from = "First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]";
-    reader::arguments(command, from)
-        .arg(flags::option("resume", "FILE").value_parser(clap::value_parser!(PathBuf)).help(
-            "Resume after the position in this file if it exists, overriding --from, and save the \
-                     position of each confirmed round to it",
-        ))
-        .arg(
-            flags::option("count", "N")
-                .value_parser(clap::value_parser!(u64).range(1..))
-                .help("Stop after printing this many rounds"),
-        )
-        .arg(flags::duration_option("within").help(
-            "Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived",
-        ))
-        .arg(
-            flags::switch("offline")
-                .help("Read only the archives, and stop at their end; the instance need not run"),
-        )
-        .arg(flags::option("evidence", "FOLDER").help(
-            "Write a file to this folder for each server that signed two different records for one round; \
-             check it with zipnet evidence verify",
-        ))
-        .arg(flags::option("receipts", "FOLDER").help(
-            "Write a receipt to this folder for each message of a confirmed round; check it with zipnet \
-             receipt verify",
-        ))
-        .arg(flags::option("save", "FOLDER").help(
-            "Write each message of a confirmed round to a file in this folder, byte for byte; with slots, \
-             without trailing zeros",
-        ))
-        .arg(flags::switch("skip-empty").help(
-            "Leave out confirmed rounds that have no message and no collision; --count does not count them",
-        ))
-        .arg(flags::switch("provisional").help(
-            "Also print the rounds that only a majority of the servers has signed, although they may be forged",
-        ))
-        .arg(flags::switch("time").conflicts_with("offline").help(
-            "Show when this command read each round, in UTC; a round that is fetched later was broadcast earlier",
-        ))
-        .arg(flags::format_argument())
+/// Print the messages of recent rounds and then of each new one, verifying the servers' signatures.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds arrived, \
+        or a backlog was left unread, 2 invalid arguments, 78 invalid or missing value."
+)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    reader: ReaderFlags,
+    /// Resume after the position in this file if it exists, overriding --from, and save the position of each
+    /// confirmed round to it.
+    #[arg(long, value_name = "FILE")]
+    resume: Option<PathBuf>,
+    /// Stop after printing this many rounds.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// Stop after this time, such as 500ms, 60s or 2m; with --count, fail if fewer rounds arrived.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration)]
+    within: Option<Duration>,
+    /// Read only the archives, and stop at their end; the instance need not run.
+    #[arg(long)]
+    offline: bool,
+    /// Write a file to this folder for each server that signed two different records for one round; check it with
+    /// zipnet evidence verify.
+    #[arg(long, value_name = "FOLDER")]
+    evidence: Option<PathBuf>,
+    /// Write a receipt to this folder for each message of a confirmed round; check it with zipnet receipt verify.
+    #[arg(long, value_name = "FOLDER")]
+    receipts: Option<PathBuf>,
+    /// Write each message of a confirmed round to a file in this folder, byte for byte; with slots, without
+    /// trailing zeros.
+    #[arg(long, value_name = "FOLDER")]
+    save: Option<PathBuf>,
+    /// Leave out confirmed rounds that have no message and no collision; --count does not count them.
+    #[arg(long)]
+    skip_empty: bool,
+    /// Also print the rounds that only a majority of the servers has signed, although they may be forged.
+    #[arg(long)]
+    provisional: bool,
+    /// Show when this command read each round, in UTC; a round that is fetched later was broadcast earlier.
+    #[arg(long, conflicts_with = "offline")]
+    time: bool,
+    #[command(flatten)]
+    output: flags::Output,
 }
 
 /// # Errors
 /// If no node answers, or the rounds do not arrive in time.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let within: Option<Duration> = matches.get_one("within").copied();
-    let is_offline = matches.get_flag("offline");
-    let config = reader::checked_config(matches, environment, is_offline)?;
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let &Arguments { within, count, offline: is_offline, .. } = arguments;
+    let config = reader::checked_config(&arguments.reader, environment, is_offline)?;
     let config = config.connect_timeout(within.unwrap_or(CONNECT).min(CONNECT));
-    let style = match matches.get_one::<String>("format").map(String::as_str) {
-        Some("json") => Style::Json,
-        _ => Style::Human,
-    };
-    let bookmark = matches.get_one::<PathBuf>("resume").map(|path| Bookmark::open(path)).transpose()?;
+    let style = if arguments.output.is_json() { Style::Json } else { Style::Human };
+    let bookmark = arguments.resume.as_ref().map(|path| Bookmark::open(path)).transpose()?;
     let mut bookmark = bookmark.unwrap_or_default();
     let config = reader::resume(config, &bookmark.positions);
-    let count: Option<u64> = matches.get_one("count").copied();
-    let has_start = is_offline || bookmark.positions.current().is_some() || matches.contains_id("from");
+
+    let has_start = is_offline || bookmark.positions.current().is_some() || arguments.reader.from.is_some();
     let started = tokio::time::Instant::now();
     let mut asked = pin!(signals::termination()?);
     let mut reader = tokio::select! {
@@ -99,9 +91,11 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         () = &mut asked => return reader::stopped_while_connecting(has_start || count.is_some()),
         () = terminal::cut_off() => return Ok(0),
     };
-    let folder = |flag| matches.get_one::<String>(flag).map(Path::new);
-    let folders =
-        Folders { evidence: folder("evidence"), receipts: folder("receipts"), messages: folder("save") };
+    let folders = Folders {
+        evidence: arguments.evidence.as_deref(),
+        receipts: arguments.receipts.as_deref(),
+        messages: arguments.save.as_deref(),
+    };
     let over = async {
         match within {
             Some(within) => tokio::time::sleep_until(started + within).await,
@@ -109,12 +103,13 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         }
     };
     // Programs that use neither flag expect every line to be a record.
-    let is_opted_in = matches.contains_id("archive") || reader::is_set(matches, environment, DESCRIPTOR);
+    let is_opted_in =
+        !arguments.reader.archive.is_empty() || reader::is_set(&arguments.reader, environment, DESCRIPTOR);
     let mut tally = Tally { has_start, lists_gaps: has_start && is_opted_in, ..Tally::default() };
-    let limits = Limits { count, stops_at_gap: matches.get_flag("stop-at-gap"), is_offline };
-    let filter = Filter::new(matches.get_flag("skip-empty"));
-    let [shows_time, shows_provisional] = ["time", "provisional"].map(|flag| matches.get_flag(flag));
-    let output = Output { style, filter, shows_time, shows_provisional };
+    let limits = Limits { count, stops_at_gap: arguments.reader.stop_at_gap, is_offline };
+    let filter = Filter::new(arguments.skip_empty);
+    let output =
+        Output { style, filter, shows_time: arguments.time, shows_provisional: arguments.provisional };
     let is_interrupted = tokio::select! {
         outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
         () = over => match count {
@@ -130,7 +125,7 @@ pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, Str
         // The consumer has closed the pipe, which is a normal end.
         () = terminal::cut_off() => Ok(false),
     };
-    let is_behind = (has_start || matches.contains_id("resume")) && reader.is_behind();
+    let is_behind = (has_start || arguments.resume.is_some()) && reader.is_behind();
     let closed = reader.close().await.map_err(CliError::from);
     let saved = bookmark.finish().await;
     if is_interrupted? && is_behind {
@@ -533,7 +528,13 @@ mod tests {
         );
         let wrong_clock = Some(SystemTime::UNIX_EPOCH - Duration::from_secs(1));
         assert!(Style::Human.render_at(&hello, wrong_clock).starts_with("1970-01-01T00:00:00Z"));
-        assert!(command().try_get_matches_from(["tail", "--time", "--offline"]).is_err());
+        assert!(parse(&["--time", "--offline"]).is_err());
+    }
+
+    fn parse(flags: &[&str]) -> Result<Arguments, clap::Error> {
+        let command =
+            <Arguments as clap::Args>::augment_args(clap::Command::new("tail").no_binary_name(true));
+        command.try_get_matches_from(flags).map(|matches| flags::typed(&matches))
     }
 
     #[test]
@@ -573,9 +574,9 @@ mod tests {
     #[test]
     fn quotes_are_presented_by_flag_or_variable() {
         let presents = |flags: &[&str], variable: &str| {
-            let matches = command().get_matches_from([&["tail", "--instance", "acme"], flags].concat());
+            let arguments = parse(&[&["--instance", "acme"], flags].concat()).unwrap().reader;
             let environment = BTreeMap::from([(ATTESTATION.to_owned(), variable.to_owned())]);
-            format!("{:?}", config(&variables(&matches, &environment), &matches).unwrap())
+            format!("{:?}", config(&variables(&arguments, &environment), &arguments).unwrap())
                 .contains("quotes: true")
         };
         assert!(presents(&[], "tdx") && presents(&["--attestation", "tdx"], ""));
@@ -584,12 +585,11 @@ mod tests {
 
     #[test]
     fn what_the_nodes_of_this_machine_are_is_not_read() {
-        let flags = ["tail", "--instance", "acme.mainnet", "--from", "r7"];
-        let matches = command().get_matches_from(flags);
+        let arguments = parse(&["--instance", "acme.mainnet", "--from", "r7"]).unwrap().reader;
         let environment =
             [("ZIPNET_COMMITTEE_SECRET", "x"), ("ZIPNET_STATE_DIR", "/x"), ("ZIPNET_INSTANCE", "other")];
         let environment = environment.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        let config = format!("{:?}", config(&variables(&matches, &environment), &matches).unwrap());
+        let config = format!("{:?}", config(&variables(&arguments, &environment), &arguments).unwrap());
         assert!(config.contains("acme.mainnet") && config.contains("Round(7)"), "{config}");
         assert!(!config.contains("/x") && !config.contains("other"), "{config}");
         assert!(round("r7").is_ok() && round("7").is_ok() && round("seven").is_err());

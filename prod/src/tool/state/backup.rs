@@ -2,33 +2,34 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::Path;
+use std::path::PathBuf;
 
-use clap::{ArgMatches, Command};
 use zipnet_link::state_files::remembered;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_world::disk::{Content, OWN, PORT};
 
 use super::backup_file::{Backup, FORMAT};
 use crate::error::{Context as _, Outcome};
 use crate::files;
 use crate::tool::node;
-use crate::tool::node::arguments::with_node;
+use crate::tool::node::arguments::NodeFlags;
 
-pub(crate) fn command() -> Command {
-    with_node(
-        Command::new("backup")
-            .about("Back up a node's own address and those of its peers, but not its secrets, log or vote"),
-    )
-    .arg(flags::option("to", "FILE").help("Output file [default: standard output]"))
+/// Back up a node's own address and those of its peers, but not its secrets, log or vote.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    node: NodeFlags,
+    /// Output file [default: standard output]
+    #[arg(long, value_name = "FILE")]
+    to: Option<PathBuf>,
 }
 
 /// The node may be running.
 ///
 /// # Errors
 /// If the folder is not a state folder or cannot be read, or the file cannot be written.
-pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let folder = &node::folder(matches, environment)?;
+pub(crate) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let folder = &node::folder(&arguments.node, environment)?;
     let failed = || format!("failed to back up {}", folder.display());
     let read = |name: &str| match zipnet_input::text(&folder.join(name), zipnet_input::FILE_BYTES_MAX) {
         Ok(text) => Ok(Some(text)),
@@ -45,10 +46,9 @@ pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
         peers: read(remembered::FILE)?.unwrap_or_default().lines().map(str::to_owned).collect(),
     };
     let text = backup.text();
-    match matches.get_one::<String>("to") {
+    match &arguments.to {
         Some(path) => {
-            files::replace(Path::new(path), text.as_bytes())
-                .with_context(|| format!("failed to write {path}"))?;
+            files::replace(path, text.as_bytes()).path_context("failed to write", path)?;
         }
         None => terminal::raw_to_stdout(&text),
     }

@@ -1,36 +1,35 @@
 //! `zipnet restore`: creates a state folder from a backup.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use clap::{ArgMatches, Command};
 use zipnet_link::state_files::remembered;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_world::disk::{Folder, OWN, PORT};
 
 use super::backup_file::read;
 use crate::error::{Context as _, Outcome};
 
-pub(crate) fn command() -> Command {
-    Command::new("restore")
-        .about("Create a state folder from a backup, for a node that restarts on a new disk")
-        .arg(flags::option("from", "FILE").required(true).help("Backup file"))
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .required(true)
-                .help("State folder to create; it must not contain state yet"),
-        )
+/// Create a state folder from a backup, for a node that restarts on a new disk.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Backup file.
+    #[arg(long, value_name = "FILE")]
+    from: PathBuf,
+    /// State folder to create; it must not contain state yet.
+    #[arg(long, value_name = "FOLDER")]
+    state_dir: PathBuf,
 }
 
 /// # Errors
 /// If the backup cannot be read, or the folder is not empty.
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let (from, path) = (given(matches, "from"), PathBuf::from(given(matches, "state-dir")));
-    let failed = || format!("failed to restore {from} into {}", path.display());
-    let text = zipnet_input::text(Path::new(from), zipnet_input::FILE_BYTES_MAX).with_context(failed)?;
+pub(crate) fn run(arguments: &Arguments) -> Outcome {
+    let Arguments { from, state_dir: path } = arguments;
+    let failed = || format!("failed to restore {} into {}", from.display(), path.display());
+    let text = zipnet_input::text(from, zipnet_input::FILE_BYTES_MAX).with_context(failed)?;
     let backup = read(&text).with_context(failed)?;
-    let folder = Folder::open(&path).failed_to()?;
-    let entries = std::fs::read_dir(&path).with_context(failed)?;
+    let folder = Folder::open(path).failed_to()?;
+    let entries = std::fs::read_dir(path).with_context(failed)?;
     let names: Vec<_> =
         entries.filter_map(Result::ok).map(|entry| entry.file_name()).filter(|name| name != "lock").collect();
     if !names.is_empty() {
@@ -53,9 +52,4 @@ pub(crate) fn run(matches: &ArgMatches) -> Outcome {
         terminal::to_stderr("warning: the backup has no peers, so the node needs ZIPNET_BOOTSTRAP");
     }
     Ok(0)
-}
-
-/// The value of a required flag.
-fn given<'a>(matches: &'a ArgMatches, flag: &str) -> &'a String {
-    matches.get_one(flag).expect("clap requires it")
 }

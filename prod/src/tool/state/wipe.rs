@@ -2,34 +2,30 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command};
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 use zipnet_transport::archive::HISTORY;
 use zipnet_world::disk::{Content, Folder};
 
 use crate::error::{CliError, Context as _, Outcome, bail};
 
-pub(crate) fn command() -> Command {
-    Command::new("wipe")
-        .about("Delete the files that a stopped node wrote in its state folder; needs --yes")
-        .arg(
-            flags::option("state-dir", "FOLDER")
-                .required(true)
-                .help("The state folder; ZIPNET_STATE_DIR is ignored"),
-        )
-        .arg(flags::switch("yes").help(
-            "Delete the state; without this flag, only show what would be deleted and the \
-             consequences",
-        ))
+/// Delete the files that a stopped node wrote in its state folder; needs --yes.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// The state folder; ZIPNET_STATE_DIR is ignored.
+    #[arg(long, value_name = "FOLDER")]
+    state_dir: PathBuf,
+    /// Delete the state; without this flag, only show what would be deleted and the consequences.
+    #[arg(long)]
+    yes: bool,
 }
 
 /// Deletes a state folder. Without `--yes`, it only explains the consequences.
 ///
 /// # Errors
 /// If a node runs there, or a file cannot be deleted.
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let given = Path::new(matches.get_one::<String>("state-dir").expect("it is required"));
-    if matches.get_flag("yes") {
+pub(crate) fn run(arguments: &Arguments) -> Outcome {
+    let given = &arguments.state_dir;
+    if arguments.yes {
         return wipe(given).map(|()| 0);
     }
     open_and_list(given)?;

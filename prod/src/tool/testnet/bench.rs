@@ -13,15 +13,18 @@ use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::builder::RangedU64ValueParser;
 use serde::Serialize;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::wire::SERVERS_MAX;
-use zipnet_process::{flags, lines, terminal};
+use zipnet_process::flags::Output;
+use zipnet_process::{lines, terminal};
 
 use self::ledger::MESSAGE;
-use super::processes::bin_dir;
+use super::processes::Binaries;
 use crate::error::{CliError, Outcome, bail};
+use crate::tool::parameters::NodeDefaults;
+use crate::tool::table::Values;
 use crate::tool::{parameters, signals};
 
 mod activity;
@@ -41,61 +44,69 @@ mod usage;
 mod workers;
 
 /// The largest value of a counting option.
-const COUNT_MAX: i64 = 10_000;
+const COUNT_MAX: u64 = 10_000;
 
 /// Completes when a signal asks this process to end.
 type Interrupt<'a> = Pin<&'a mut dyn Future<Output = ()>>;
 
-pub(crate) fn command() -> Command {
-    let measuring = [live::command(), load::command(), sweep::command()]
-        .map(|command| command.args(parameters::arguments()).arg(bin_dir()).arg(flags::format_argument()));
-    Command::new("bench")
-        .about("Start a temporary instance on this machine, and measure its performance")
-        .subcommand_required(true)
-        .arg_required_else_help(true)
-        .subcommands(measuring)
-        .subcommand(reference::command())
+/// Start a temporary instance on this machine, and measure its performance.
+#[derive(clap::Subcommand)]
+pub(crate) enum Command {
+    Live(live::Arguments),
+    Load(load::Arguments),
+    Sweep(sweep::Arguments),
+    #[command(name = reference::COMMAND)]
+    Reference(reference::Arguments),
+}
+
+/// The flags of every measurement.
+#[derive(clap::Args)]
+struct Common {
+    #[command(flatten)]
+    parameters: Values<NodeDefaults>,
+    #[command(flatten)]
+    binaries: Binaries,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Common {
+    /// The shape of an instance without synthetic clients.
+    fn shape(
+        &self,
+        servers: usize,
+        clients: usize,
+        period: Duration,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<Shape, CliError> {
+        let params = parameters::read(&self.parameters, environment)?;
+        if params.payload_bytes() < MESSAGE {
+            bail!("the benchmark sends {MESSAGE} bytes, but {}", lines::too_long(&params));
+        }
+        if servers > SERVERS_MAX {
+            bail!("a committee has at most {SERVERS_MAX} servers");
+        }
+        if period < Duration::from_millis(1) {
+            bail!("--period must be at least 1ms");
+        }
+        Ok(Shape { servers, clients, synthetic: 0, period, params })
+    }
 }
 
 /// Runs a benchmark and prints its results. The exit code is 1 if one of its checks failed.
 ///
 /// # Errors
 /// If a node cannot be started, exits by itself, or makes no progress.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (name, matches) = matches.subcommand().expect("clap requires it");
-    if name == reference::COMMAND {
-        return reference::serve(matches).await;
-    }
-    if name != "live" && !cfg!(target_os = "linux") {
-        bail!("zipnet bench {name} needs Linux, to measure the CPU time and memory of its nodes");
-    }
-    let params = parameters::read(matches, environment)?;
-    if params.payload_bytes() < MESSAGE {
-        bail!("the benchmark sends {MESSAGE} bytes, but {}", lines::too_long(&params));
-    }
-    let shape = Shape {
-        servers: count(matches, "servers"),
-        clients: count(matches, "clients"),
-        synthetic: matches
-            .try_get_one::<u32>("synthetic-clients")
-            .ok()
-            .flatten()
-            .map_or(0, |it| *it as usize),
-        period: time(matches, "period"),
-        params,
-    };
-    if shape.servers > SERVERS_MAX {
-        bail!("a committee has at most {SERVERS_MAX} servers");
-    }
-    if shape.period < Duration::from_millis(1) {
-        bail!("--period must be at least 1ms");
-    }
-    let interrupt = pin!(signals::termination()?);
-    match name {
-        "live" => live::run(matches, shape, interrupt).await,
-        "load" => load::run(matches, shape, interrupt).await,
-        "sweep" => sweep::run(matches, shape, interrupt).await,
-        _ => unreachable!("clap requires one of the commands"),
+pub(crate) async fn run(command: &Command, environment: &BTreeMap<String, String>) -> Outcome {
+    let interrupt = signals::termination;
+    match command {
+        Command::Reference(arguments) => reference::serve(arguments).await,
+        Command::Live(arguments) => live::run(arguments, environment, pin!(interrupt()?)).await,
+        _ if !cfg!(target_os = "linux") => {
+            bail!("this benchmark needs Linux, to measure the CPU time and memory of its nodes")
+        }
+        Command::Load(arguments) => load::run(arguments, environment, pin!(interrupt()?)).await,
+        Command::Sweep(arguments) => sweep::run(arguments, environment, pin!(interrupt()?)).await,
     }
 }
 
@@ -117,21 +128,9 @@ impl Shape {
     }
 }
 
-fn count_option(name: &'static str, least: i64, default: &'static str, help: &'static str) -> Arg {
-    let parser = clap::value_parser!(u16).range(least..=COUNT_MAX);
-    flags::option(name, "N").default_value(default).value_parser(parser).help(help)
-}
-
-fn time_option(name: &'static str, default: &'static str, help: &'static str) -> Arg {
-    flags::duration_option(name).default_value(default).help(help)
-}
-
-fn count(matches: &ArgMatches, name: &str) -> usize {
-    usize::from(*matches.get_one::<u16>(name).expect("it has a default"))
-}
-
-fn time(matches: &ArgMatches, name: &str) -> Duration {
-    *matches.get_one(name).expect("it has a default")
+/// Parses the value of a counting option.
+fn count(least: u64) -> RangedU64ValueParser<usize> {
+    (least..=COUNT_MAX).into()
 }
 
 async fn unless_interrupted<T>(
@@ -145,8 +144,8 @@ async fn unless_interrupted<T>(
 }
 
 /// Prints a result as text or as one line of JSON.
-fn print(matches: &ArgMatches, result: &(impl Serialize + ToString)) {
-    if flags::is_json(matches) {
+fn print(output: Output, result: &(impl Serialize + ToString)) {
+    if output.is_json() {
         terminal::raw_to_stdout(&(serde_json::to_string(result).expect("it is plain data") + "\n"));
     } else {
         terminal::to_stdout(&result.to_string());
@@ -154,8 +153,8 @@ fn print(matches: &ArgMatches, result: &(impl Serialize + ToString)) {
 }
 
 /// Prints a result and its failed checks, and returns the exit code.
-fn report(matches: &ArgMatches, result: &(impl Serialize + ToString), failures: &[String]) -> u8 {
-    print(matches, result);
+fn report(output: Output, result: &(impl Serialize + ToString), failures: &[String]) -> u8 {
+    print(output, result);
     failures.iter().for_each(|failure| terminal::to_stderr(&format!("error: {failure}")));
     u8::from(!failures.is_empty())
 }

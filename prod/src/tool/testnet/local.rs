@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use clap::{ArgMatches, Command};
+use clap::value_parser;
 use zipnet::{Config, Doubt, NodeSecret, PeerAddress, Reader, Round};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
@@ -17,77 +17,82 @@ use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_process::{flags, terminal};
 
 use self::demo::Demo;
-use super::processes::{Network, Node, bin_dir, keep};
+use super::processes::{Binaries, Network, Node};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::join::page::Page;
 use crate::tool::join::{self, Membership};
+use crate::tool::parameters::DeploymentDefaults;
 use crate::tool::records::tail::style::Style;
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
+use crate::tool::table::Values;
 use crate::tool::{descriptor, parameters, signals};
 
 mod demo;
 
-pub(crate) fn command() -> Command {
-    let count = |name: &'static str, default: &'static str, help: &'static str| {
-        flags::option(name, "N")
-            .default_value(default)
-            .value_parser(clap::value_parser!(u16).range(1..=1000))
-            .help(help)
-    };
-    Command::new("local")
-        .about(
-            "Run a complete instance on this machine until Ctrl-C, with servers, an aggregator and clients \
-             as separate processes",
-        )
-        .arg(count("servers", "3", "Number of servers"))
-        .arg(count("clients", "4", "Number of clients; each publishes one message after another"))
-        .arg(flags::switch("page").help(
-            "Add a client with the page of zipnet join, and publish only one demo message",
-        ))
-        .arg(flags::switch("silent").help("Publish no demo messages"))
-        .arg(
-            flags::option("rounds", "N")
-                .value_parser(clap::value_parser!(u64).range(1..))
-                .help("Stop after this many rounds"),
-        )
-        .arg(flags::duration_option("period").default_value("2s").help("Interval between rounds"))
-        .arg(
-            flags::option("send-delay", "N")
-                .default_value(deployment::SEND_DELAY)
-                .help("Mean number of rounds that a message waits, at random"),
-        )
-        .args(parameters::deployment_arguments())
-        .arg(bin_dir())
-        .arg(keep().help(
-            "Keep the nodes' state folders, their audit logs and the descriptor in this folder, which a later run cannot resume [default: a temporary folder]",
-        ))
+/// Run a complete instance on this machine until Ctrl-C, with servers, an aggregator and clients as separate
+/// processes.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Number of servers.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = value_parser!(u16).range(1..=1000))]
+    servers: u16,
+    /// Number of clients; each publishes one message after another.
+    #[arg(long, value_name = "N", default_value = "4", value_parser = value_parser!(u16).range(1..=1000))]
+    clients: u16,
+    /// Add a client with the page of zipnet join, and publish only one demo message.
+    #[arg(long)]
+    page: bool,
+    /// Publish no demo messages.
+    #[arg(long)]
+    silent: bool,
+    /// Stop after this many rounds.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u64).range(1..))]
+    rounds: Option<u64>,
+    /// Interval between rounds.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "2s")]
+    period: Duration,
+    /// Mean number of rounds that a message waits, at random.
+    #[arg(long, value_name = "N", default_value = deployment::SEND_DELAY)]
+    send_delay: String,
+    #[command(flatten)]
+    parameters: Values<DeploymentDefaults>,
+    #[command(flatten)]
+    binaries: Binaries,
+    /// Keep the nodes' state folders, their audit logs and the descriptor in this folder, which a later run cannot
+    /// resume [default: a temporary folder]
+    #[arg(long, value_name = "FOLDER")]
+    keep: Option<PathBuf>,
 }
 
 /// # Errors
 /// If a node cannot be started, or exits by itself.
-pub(crate) async fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let number = |name: &str| usize::from(*matches.get_one::<u16>(name).expect("it has a default"));
-    let (servers, clients) = (number("servers"), number("clients"));
-    let rounds = matches.get_one("rounds").copied();
-    let period: Duration = *matches.get_one("period").expect("it has a default");
+pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let &Arguments { rounds, period, .. } = arguments;
+    let [servers, clients] = [arguments.servers, arguments.clients].map(usize::from);
     let messages_per_day = clients as u64 * u64::from(MESSAGES_PER_DAY);
-    let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
+    let params =
+        parameters::read_for_deployment(&arguments.parameters, environment, messages_per_day, period)?;
     let mut settings = ClientSettings::recommended();
     settings.set(ROUND_PERIOD, &canonical(period))?;
-    settings.set(SEND_DELAY, matches.get_one::<String>("send-delay").expect("it has a default"))?;
-    let demo = Demo { period, is_silent: matches.get_flag("silent"), has_page: matches.get_flag("page") };
+    settings.set(SEND_DELAY, &arguments.send_delay)?;
+    let demo = Demo { period, is_silent: arguments.silent, has_page: arguments.page };
     let asked = signals::termination()?;
 
-    let mut network = Network::new(matches, "local.demo", "info,zipnet_node::roles::client=debug")?;
+    let mut network = Network::new(
+        &arguments.binaries,
+        arguments.keep.as_deref(),
+        "local.demo",
+        "info,zipnet_node::roles::client=debug",
+    )?;
     let time = format!("{}ms", period.as_millis());
     network.servers = vec![
         ("ZIPNET_MIN_PARTICIPANTS", clients.min(2).to_string()),
         ("ZIPNET_FIRST_VOTERS", servers.min(3).to_string()),
     ];
     network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", time)];
-    if matches.contains_id("keep") {
+    if arguments.keep.is_some() {
         let audit = ("ZIPNET_AUDIT_LOG", network.folder("audit").display().to_string());
         network.servers.push(audit.clone());
         network.aggregator.push(audit);

@@ -5,18 +5,17 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use clap::{Arg, ArgMatches};
 use serde::Deserialize as _;
 use serde_json::Value;
 use tempfile::TempDir;
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::sync::mpsc;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::TEST_SWITCH;
 use zipnet_facts::{Account, Fact};
 use zipnet_process::core_dumps::DUMPABLE;
-use zipnet_process::{admin, flags, terminal};
+use zipnet_process::{admin, terminal};
 
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::secret::{fresh_secret, identity};
@@ -29,16 +28,12 @@ const STOP: Duration = Duration::from_secs(8);
 /// A node's name, and one of its log lines.
 pub(super) type LogLine = (String, Value);
 
-/// `--bin-dir FOLDER`.
-pub(super) fn bin_dir() -> Arg {
-    flags::option("bin-dir", "FOLDER")
-        .help("Folder with the node binaries [default: the folder of this binary]")
-}
-
-/// `--keep FOLDER`.
-pub(super) fn keep() -> Arg {
-    flags::option("keep", "FOLDER")
-        .help("Keep the nodes' state folders in this folder [default: a temporary folder]")
+/// The flag `--bin-dir`.
+#[derive(clap::Args)]
+pub(super) struct Binaries {
+    /// Folder with the node binaries [default: the folder of this binary]
+    #[arg(long, value_name = "FOLDER")]
+    pub(super) bin_dir: Option<PathBuf>,
 }
 
 /// A running node.
@@ -103,17 +98,17 @@ impl Network {
     /// # Errors
     /// If the nodes' binaries are missing, or the folder cannot be created or holds an earlier run.
     pub(super) fn new(
-        matches: &ArgMatches,
+        binaries: &Binaries,
+        kept: Option<&Path>,
         instance: &'static str,
         log: &'static str,
     ) -> Result<Self, CliError> {
-        let binaries = binaries(matches)?;
-        let kept = matches.try_get_one::<String>("keep").ok().flatten().map(PathBuf::from);
+        let binaries = find(binaries)?;
         let (scratch, temporary) = match kept {
             Some(folder) => {
-                refuse_earlier_run(&folder)?;
-                std::fs::create_dir_all(&folder).path_context("failed to create the folder", &folder)?;
-                (folder, None)
+                refuse_earlier_run(folder)?;
+                std::fs::create_dir_all(folder).path_context("failed to create the folder", folder)?;
+                (folder.to_owned(), None)
             }
             None => {
                 let folder = tempfile::Builder::new().prefix("zipnet-").tempdir();
@@ -282,9 +277,9 @@ fn refuse_earlier_run(folder: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-fn binaries(matches: &ArgMatches) -> Result<PathBuf, CliError> {
-    let folder = match matches.get_one::<String>("bin-dir") {
-        Some(folder) => PathBuf::from(folder),
+fn find(binaries: &Binaries) -> Result<PathBuf, CliError> {
+    let folder = match &binaries.bin_dir {
+        Some(folder) => folder.clone(),
         None => {
             let this =
                 std::env::current_exe().context("failed to find this command").advice("set --bin-dir")?;

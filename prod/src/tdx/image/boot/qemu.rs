@@ -1,13 +1,12 @@
 //! Builds the QEMU command line for `zipnet-tdx image boot`.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::ArgMatches;
 use serde_json::json;
 use zipnet_transport::platform::service::Service;
 
+use super::Arguments;
 use super::host_folder::HostFolder;
-use crate::tdx::arguments::path;
 
 pub(super) const QEMU: &str = "qemu-system-x86_64";
 
@@ -20,9 +19,9 @@ pub(super) enum Wiring<'a> {
 }
 
 /// Without a quote service, the machine is emulated.
-pub(super) fn arguments(matches: &ArgMatches, service: Option<&Service>, wiring: &Wiring<'_>) -> Vec<String> {
-    let image = path(matches, "image");
-    let text = |name: &str| matches.get_one::<String>(name).expect("it has a default");
+pub(super) fn arguments(boot: &Arguments, service: Option<&Service>, wiring: &Wiring<'_>) -> Vec<String> {
+    let image = &boot.image;
+
     let mut arguments = Vec::new();
     let mut put = |name: &str, value: &str| arguments.extend([format!("-{name}"), value.to_owned()]);
     if let Some(service) = service {
@@ -42,13 +41,13 @@ pub(super) fn arguments(matches: &ArgMatches, service: Option<&Service>, wiring:
         put("cpu", "max");
         put("machine", "q35");
     }
-    put("m", text("memory"));
-    put("smp", &matches.get_one::<u8>("cpus").expect("it has a default").to_string());
+    put("m", &boot.memory);
+    put("smp", &boot.cpus.to_string());
     put("bios", &image.join("firmware.fd").to_string_lossy());
     put("kernel", &image.join("image.efi").to_string_lossy());
-    put("netdev", &format!("{},id=net", text("netdev")));
+    put("netdev", &format!("{},id=net", boot.netdev));
     put("device", "virtio-net-pci,netdev=net,romfile=");
-    if let Some(state) = matches.get_one::<PathBuf>("state") {
+    if let Some(state) = &boot.state {
         put("drive", &format!("if=none,id=state,format=raw,file={}", quoted(state)));
         put("device", "virtio-blk-pci,drive=state,serial=zipnet-state");
     }
@@ -70,7 +69,7 @@ pub(super) fn arguments(matches: &ArgMatches, service: Option<&Service>, wiring:
     put("serial", "stdio");
     put("display", "none");
     arguments.extend(["-nodefaults", "-no-user-config", "-no-reboot"].map(str::to_owned));
-    arguments.extend(matches.get_many::<String>("more").into_iter().flatten().cloned());
+    arguments.extend(boot.more.iter().cloned());
     arguments
 }
 

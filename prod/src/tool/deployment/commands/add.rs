@@ -2,14 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::builder::PossibleValuesParser;
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::Descriptor;
-use zipnet_process::flags;
 
-use super::arguments::{key_flag, subcommand};
+use super::arguments::{ChangeFlags, kind};
 use crate::digits;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
@@ -21,48 +18,52 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::plan::review;
 use crate::tool::deployment::rules::request::Request;
+use crate::tool::descriptor::verify::Fingerprint;
 
-pub(crate) fn command() -> Command {
-    subcommand(
-        "add",
-        "Add a server, client, standby aggregator, relay, reader or archive to deployment.toml, update the nodes' \
-         files, and print the remaining steps",
-    )
-    .arg(kind_argument(&["server", "client", "standby", "relay", "reader", "archive"]))
-    .arg(address_argument("Its address as HOST:PORT, or an archive's URL. A client or reader has none"))
-    .after_help("A server's request that is signed with a new key adds its operator.")
-    .arg(key_flag())
-    .arg(flags::switch("pending").help(
-        "Let new members take part without counting for the floor, so that no round waits for another \
-         operator. Follow it with zipnet deployment count",
-    ))
-    .arg(request_flag().num_args(1..).action(ArgAction::Append).conflicts_with("id"))
-    .arg(
-        flags::option("id", "PEER")
-            .value_parser(digits::id)
-            .help("Only list the node with this peer id, whose folder and secret are elsewhere"),
-    )
+/// Add a server, client, standby aggregator, relay, reader or archive to deployment.toml, update the nodes' files,
+/// and print the remaining steps.
+#[derive(clap::Args)]
+#[command(after_help = "A server's request that is signed with a new key adds its operator.")]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// The kind of node.
+    #[arg(value_parser = kind(&["server", "client", "standby", "relay", "reader", "archive"]))]
+    kind: Kind,
+    /// Its address as HOST:PORT, or an archive's URL. A client or reader has none.
+    address: Option<String>,
+    /// The operator's offline key [default: one in FOLDER/offline]
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Let new members take part without counting for the floor, so that no round waits for another operator.
+    /// Follow it with zipnet deployment count.
+    #[arg(long)]
+    pending: bool,
+    /// What zipnet deployment request has written for a node that keeps its own secret.
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["address", "id"])]
+    request: Vec<PathBuf>,
+    /// Only list the node with this peer id, whose folder and secret are elsewhere.
+    #[arg(long, value_name = "PEER", value_parser = digits::id)]
+    id: Option<PeerId>,
+    #[command(flatten)]
+    pub(super) fingerprint: Fingerprint,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) fn kind_argument(kinds: &'static [&'static str]) -> Arg {
-    Arg::new("kind")
-        .required(true)
-        .value_name("KIND")
-        .value_parser(PossibleValuesParser::new(kinds))
-        .help("The kind of node")
-}
-
-pub(crate) fn kind(matches: &ArgMatches) -> Option<Kind> {
-    Kind::named(matches.get_one::<String>("kind")?)
-}
-
-pub(crate) fn address_argument(help: &'static str) -> Arg {
-    Arg::new("address").value_name("ADDRESS").help(help)
+/// What `add` and `rotate` say about a new node.
+pub(super) struct Newcomer<'a> {
+    pub(super) address: Option<&'a String>,
+    pub(super) requests: &'a [PathBuf],
+    pub(super) key: Option<&'a PathBuf>,
+    pub(super) is_pending: bool,
+    /// Its id, if it is only to be listed.
+    pub(super) id: Option<PeerId>,
 }
 
 /// The address in the argument ADDRESS, which only clients and readers lack.
-pub(crate) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>, CliError> {
-    match (kind, matches.get_one::<String>("address")) {
+pub(crate) fn address(kind: Kind, given: Option<&String>) -> Result<Option<String>, CliError> {
+    match (kind, given) {
         (Kind::Client | Kind::Reader, None) => Ok(None),
         (Kind::Client | Kind::Reader, Some(_)) => bail!("a {} has no address: leave it out", kind.name()),
         (_, None) => bail!("pass the new {}'s address, as HOST:PORT", kind.name()),
@@ -70,42 +71,43 @@ pub(crate) fn address(kind: Kind, matches: &ArgMatches) -> Result<Option<String>
     }
 }
 
-pub(crate) fn request_flag() -> Arg {
-    flags::option("request", "FILE")
-        .value_parser(clap::value_parser!(PathBuf))
-        .conflicts_with("address")
-        .help("What zipnet deployment request has written for a node that keeps its own secret")
-}
-
-pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    match (kind(matches).expect("clap requires it"), matches.get_one::<PeerId>("id")) {
-        (kind, _) if kind != Kind::Client && matches.get_flag("pending") => {
-            bail!("only a client can be pending")
+pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
+    let newcomer = &Newcomer {
+        address: arguments.address.as_ref(),
+        requests: &arguments.request,
+        key: arguments.key.as_ref(),
+        is_pending: arguments.pending,
+        id: arguments.id,
+    };
+    match (arguments.kind, arguments.id) {
+        (kind, _) if kind != Kind::Client && arguments.pending => bail!("only a client can be pending"),
+        (Kind::Archive, _) => add_archive(deployment, newcomer),
+        (Kind::Reader, _) => add_reader(deployment, newcomer),
+        (kind, Some(peer)) => {
+            enlist(deployment, Node::new(kind, peer, address(kind, newcomer.address)?), newcomer)
         }
-        (Kind::Archive, _) => add_archive(deployment, matches),
-        (Kind::Reader, peer) => add_reader(deployment, peer.copied(), matches),
-        (kind, Some(peer)) => enlist(deployment, Node::new(kind, *peer, address(kind, matches)?), matches),
-        (kind, None) => add(deployment, kind, None, matches),
+        (kind, None) => add(deployment, kind, None, newcomer),
     }
 }
 
 /// Adds the nodes of `--request`, or else one with a new folder.
-pub(crate) fn add(
+pub(super) fn add(
     deployment: &mut Deployment,
     kind: Kind,
     replaces: Option<PeerId>,
-    matches: &ArgMatches,
+    newcomer: &Newcomer<'_>,
 ) -> Result<(), CliError> {
     let name = next_name(deployment, kind)?;
-    let Some(paths) = matches.get_many::<PathBuf>("request") else {
-        let (identity, address) = (fresh_identity(), address(kind, matches)?);
+    let paths = newcomer.requests;
+    if paths.is_empty() {
+        let (identity, address) = (fresh_identity(), address(kind, newcomer.address)?);
         enlist(
             deployment,
             Node { name: name.clone(), replaces, ..Node::new(kind, identity.0, address.clone()) },
-            matches,
+            newcomer,
         )?;
         return create(deployment, &name, address.as_deref(), identity, replaces);
-    };
+    }
     if paths.len() > 1 && kind != Kind::Client {
         bail!("add one {} at a time", kind.name());
     }
@@ -126,7 +128,7 @@ pub(crate) fn add(
         }
         deployment.risks.extend(review::request(&deployment.next, node.peer, &path.to_string_lossy()));
         members.extend((kind == Kind::Client).then_some((node.peer, path.as_path())));
-        enlist(deployment, Node { name: name.clone(), replaces, ..node }, matches)?;
+        enlist(deployment, Node { name: name.clone(), replaces, ..node }, newcomer)?;
     }
     member_names::record(deployment, &members)
 }
@@ -151,18 +153,14 @@ fn add_operator(
 }
 
 /// Lists a key that may only read. Without an id, it makes the key.
-fn add_reader(
-    deployment: &mut Deployment,
-    peer: Option<PeerId>,
-    matches: &ArgMatches,
-) -> Result<(), CliError> {
+fn add_reader(deployment: &mut Deployment, newcomer: &Newcomer<'_>) -> Result<(), CliError> {
     if !deployment.next.descriptor.is_private {
         bail!("anybody can read this instance, so it lists no readers: see zipnet deployment set --private");
-    } else if matches.contains_id("request") {
+    } else if !newcomer.requests.is_empty() {
         bail!("a reader needs no request: pass its peer id as --id, or leave that out to make a key");
     }
     let name = next_name(deployment, Kind::Reader)?;
-    let peer = peer.unwrap_or_else(|| {
+    let peer = newcomer.id.unwrap_or_else(|| {
         let (peer, secret) = fresh_identity();
         let file = format!("{name}.secret");
         deployment.files.write(&file, secret, Mode::Secret);
@@ -171,17 +169,15 @@ fn add_reader(
             .note(&file, "give it only to the reader, who passes it as --secret-file, and delete it here");
         peer
     });
-    let address = address(Kind::Reader, matches)?;
-    enlist(deployment, Node { name, ..Node::new(Kind::Reader, peer, address) }, matches)
+    let address = address(Kind::Reader, newcomer.address)?;
+    enlist(deployment, Node { name, ..Node::new(Kind::Reader, peer, address) }, newcomer)
 }
 
-fn add_archive(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    if matches.contains_id("id") || matches.contains_id("request") {
+fn add_archive(deployment: &mut Deployment, newcomer: &Newcomer<'_>) -> Result<(), CliError> {
+    if newcomer.id.is_some() || !newcomer.requests.is_empty() {
         bail!("an archive has no peer id: pass only its URL");
     }
-    let url = matches
-        .get_one::<String>("address")
-        .ok_or("pass the URL at which a web server will serve the archive")?;
+    let url = newcomer.address.ok_or("pass the URL at which a web server will serve the archive")?;
     deployment.next.check_unused(url, None)?;
     let name = next_name(deployment, Kind::Archive)?;
     deployment.next.descriptor.archives.push(url.clone());
@@ -215,7 +211,7 @@ fn next_name(deployment: &Deployment, kind: Kind) -> Result<String, CliError> {
     Ok(free.find(|name| !deployment.files.exists(name)).expect("there are fewer folders than numbers"))
 }
 
-fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> Result<(), CliError> {
+fn enlist(deployment: &mut Deployment, mut node: Node, newcomer: &Newcomer<'_>) -> Result<(), CliError> {
     let (description, kind) = (&deployment.next, node.kind);
     if description.kind_of(node.peer).is_some_and(|known| known != kind) {
         bail!("{} cannot be the id of a new {}", node.peer.short(), kind.name());
@@ -224,21 +220,21 @@ fn enlist(deployment: &mut Deployment, mut node: Node, matches: &ArgMatches) -> 
     }
     let is_located = |all: Vec<&Node>| !all.is_empty() && all.iter().all(|it| it.address.is_some());
     if kind == Kind::Relay
-        && !matches.try_contains_id("id").unwrap_or(false)
+        && newcomer.id.is_none()
         && !is_located(description.of_kind(Kind::Aggregator).collect())
     {
         bail!("a relay needs the addresses of all aggregators: add them to deployment.toml");
     }
-    sign(deployment, &mut node, matches)?;
+    sign(deployment, &mut node, newcomer)?;
     deployment.overrides.peers.insert(node.peer);
-    if matches!(matches.try_get_one("pending"), Ok(Some(true))) {
+    if newcomer.is_pending {
         return Ok(deployment.next.admit_pending(node.peer)?);
     }
     Ok(deployment.next.admit(node)?)
 }
 
 /// Signs the statement that names a server. An aggregator's address is only a hint, so its statement is optional.
-fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> Result<(), CliError> {
+fn sign(deployment: &mut Deployment, node: &mut Node, newcomer: &Newcomer<'_>) -> Result<(), CliError> {
     let (Some(address), Kind::Server | Kind::Aggregator) = (&node.address, node.kind) else { return Ok(()) };
     let (is_server, pins) = (node.kind == Kind::Server, deployment.next.pins());
     let is_hinted =
@@ -252,8 +248,8 @@ fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> R
             "{} has a successor already. To choose another one, run zipnet deployment cancel first",
             deployment.name(old)
         ),
-        Some(old) => deployment.key_of(matches.get_one("key"), old)?,
-        None => deployment.keys(matches.get_one("key"), |it| is_server || !it.resigns())?.into_iter().next(),
+        Some(old) => deployment.key_of(newcomer.key, old)?,
+        None => deployment.keys(newcomer.key, |it| is_server || !it.resigns())?.into_iter().next(),
     };
     let Some(key) = key else {
         return if is_server {
@@ -262,8 +258,7 @@ fn sign(deployment: &mut Deployment, node: &mut Node, matches: &ArgMatches) -> R
             Ok(())
         };
     };
-    let name =
-        if matches.try_contains_id("id").unwrap_or(false) { node.peer.short() } else { node.name.clone() };
+    let name = if newcomer.id.is_some() { node.peer.short() } else { node.name.clone() };
     deployment.sign(&key, &format!("add-{name}"), |declares| {
         declares.servers.retain(|server| Some(*server) != replaced);
         declares.addresses.retain(|peer, _| Some(*peer) != replaced);

@@ -4,16 +4,16 @@
 use std::io::BufRead as _;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgGroup, ArgMatches, Command};
+use clap::ArgGroup;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
 use zipnet_facts::variable::BOOTSTRAP;
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_link::config::Warning;
 use zipnet_link::config::descriptor::parse_statement;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
-use super::arguments::subcommand;
+use super::arguments::ChangeFlags;
 use super::offers;
 use crate::digits;
 use crate::error::{CliError, Context as _, bail};
@@ -23,49 +23,58 @@ use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::{particulars, receive};
+use crate::tool::descriptor::verify::Fingerprint;
 
-pub(crate) fn command() -> Command {
-    subcommand(
-        "apply",
-        "Update the nodes' files from deployment.toml, after merging another operator's copy or statement if \
-         one is given; needs no operator key",
-    )
-    .arg(
-        Arg::new("file")
-            .value_name("FILE")
-            .value_parser(clap::value_parser!(PathBuf))
-            .help("Another operator's deployment.toml, which is merged into this one, or a signed statement"),
-    )
-    .arg(flags::option("from", "SERVER").help(
-        "Merge the description that this server offers to your running node, after showing the change and asking",
-    ))
-    .group(ArgGroup::new("source").args(["file", "from"]))
-    .arg(flags::switch("yes").requires("from").conflicts_with("force").help("Do not ask, whatever is offered by now"))
-    .arg(
-        flags::switch("restart")
-            .conflicts_with("dry-run")
-            .help("Install, and restart the services that need it. A server first waits for all other voters"),
-    )
-    .arg(
-        flags::option("own-key", "DIGITS")
-            .value_parser(digits::id)
-            .help("Your public operator key, for the folder of a further server, which then verifies it"),
-    )
-    .arg(flags::switch("founded").help("After the first round: give the first server its bootstrap peers"))
-    .arg(flags::switch("keep-settings").requires("source").help("Take only its nodes, members and statements"))
-    .arg(
-        flags::switch("overwrite")
-            .help("Also replace the floors, lists and descriptors that were edited in nodes' folders"),
-    )
+/// Update the nodes' files from deployment.toml, after merging another operator's copy or statement if one is
+/// given; needs no operator key.
+#[derive(clap::Args)]
+#[command(group = ArgGroup::new("source").args(["file", "from"]))]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// Another operator's deployment.toml, which is merged into this one, or a signed statement.
+    file: Option<PathBuf>,
+    /// Merge the description that this server offers to your running node, after showing the change and asking.
+    #[arg(long, value_name = "SERVER")]
+    from: Option<String>,
+    /// Do not ask, whatever is offered by now.
+    #[arg(long, requires = "from", conflicts_with = "force")]
+    pub(super) yes: bool,
+    /// Install, and restart the services that need it. A server first waits for all other voters.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(super) restart: bool,
+    /// Your public operator key, for the folder of a further server, which then verifies it.
+    #[arg(long, value_name = "DIGITS", value_parser = digits::id)]
+    own_key: Option<PeerId>,
+    /// After the first round: give the first server its bootstrap peers.
+    #[arg(long)]
+    founded: bool,
+    /// Take only its nodes, members and statements.
+    #[arg(long, requires = "source")]
+    keep_settings: bool,
+    /// Also replace the floors, lists and descriptors that were edited in nodes' folders.
+    #[arg(long)]
+    overwrite: bool,
+    #[command(flatten)]
+    pub(super) fingerprint: Fingerprint,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
+}
+
+impl Arguments {
+    /// Whether the change is another operator's.
+    pub(super) const fn has_source(&self) -> bool {
+        self.file.is_some() || self.from.is_some()
+    }
 }
 
 /// Also returns whose offer it has merged, in words.
 pub(crate) async fn run(
     mut files: Files,
-    matches: &ArgMatches,
+    arguments: &Arguments,
 ) -> Result<(Deployment, Option<String>), CliError> {
     let (mut statement, mut other, mut warnings) = (None, None, Vec::new());
-    if let Some(path) = matches.get_one::<PathBuf>("file") {
+    if let Some(path) = &arguments.file {
         let text = zipnet_input::text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
         if text.trim_start_matches(pasted::is_blank).starts_with('{') {
             statement = Some(parse_statement(&text).path_context("failed to read", path)?);
@@ -82,20 +91,20 @@ pub(crate) async fn run(
     if let Some(statement) = statement {
         deployment.next.follow(&statement)?;
     } else if let Some((path, other)) = other {
-        merge(&mut deployment, &other, &warnings, &path.to_string_lossy(), matches)?;
+        merge(&mut deployment, &other, &warnings, &path.to_string_lossy(), arguments)?;
     }
 
     let mut origin = None;
-    if let Some(server) = matches.get_one::<String>("from") {
+    if let Some(server) = &arguments.from {
         let (description, whose) = offers::fetch(&deployment, server).await?;
-        merge(&mut deployment, &description, &[], "the offer", matches)?;
+        merge(&mut deployment, &description, &[], "the offer", arguments)?;
         for line in particulars::lines(&deployment.applied, &deployment.next) {
             deployment.report.note("the offer", &terminal::one_line(&line));
         }
         origin = Some(whose);
     }
 
-    if let Some(key) = matches.get_one::<PeerId>("own-key") {
+    if let Some(key) = &arguments.own_key {
         let known = deployment.ownership()?.keys;
         if known.is_empty() {
             deployment.files.write(OWN_KEY, format!("{key}\n"), Mode::Public);
@@ -103,13 +112,11 @@ pub(crate) async fn run(
             bail!("this folder belongs to another operator key: leave out --own-key");
         }
     }
-    for folder in
-        deployment.folders.iter_mut().filter(|folder| matches.get_flag("founded") && folder.is_active())
-    {
+    for folder in deployment.folders.iter_mut().filter(|folder| arguments.founded && folder.is_active()) {
         folder.next.settings.enable(BOOTSTRAP);
     }
-    if deployment.is_first && !matches.contains_id("fingerprint") {
-        if deployment.is_member() && matches.contains_id("file") {
+    if deployment.is_first && arguments.fingerprint.expected.is_none() {
+        if deployment.is_member() && arguments.file.is_some() {
             bail!(
                 "anyone can write a description, and its author could identify your messages. Ask an operator whom \
                  you trust for the fingerprint, over another channel, and pass it as --fingerprint"
@@ -134,7 +141,7 @@ pub(crate) async fn run(
                 .note(file::NAME, &format!("lets {reader} read every message: ask whose id that is"));
         }
     }
-    deployment.overrides.everything = matches.get_flag("overwrite");
+    deployment.overrides.everything = arguments.overwrite;
     Ok((deployment, origin))
 }
 
@@ -144,13 +151,13 @@ fn merge(
     other: &Description,
     warnings: &[Warning],
     source: &str,
-    matches: &ArgMatches,
+    arguments: &Arguments,
 ) -> Result<(), CliError> {
     for warning in warnings {
         deployment.report.note(source, &terminal::one_line(&warning.to_string()));
     }
 
-    let keeps_settings = matches.get_flag("keep-settings");
+    let keeps_settings = arguments.keep_settings;
     let merged =
         receive::merge(&deployment.applied, &deployment.next, other, keeps_settings, &deployment.holder());
     deployment.accept(merged.context(format!("failed to use {source}"))?);
@@ -159,10 +166,7 @@ fn merge(
 
 /// Fails unless the operator agrees to the change that was just shown. It repeats whose change that is, because a long one
 /// would scroll that out of view.
-pub(super) fn confirm(origin: &str, matches: &ArgMatches) -> Result<(), CliError> {
-    if matches.get_flag("yes") {
-        return Ok(());
-    }
+pub(super) fn confirm(origin: &str) -> Result<(), CliError> {
     terminal::to_stdout(&format!("\n{origin}\n\nApply this? Type yes or no:\n"));
 
     let mut answer = String::new();

@@ -1,51 +1,53 @@
 //! The arguments that several commands have.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command};
+use clap::Arg;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use zipnet_process::flags;
 
+use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
+use crate::tool::descriptor::changes::Force;
 
-pub(super) fn root(matches: &ArgMatches) -> &Path {
-    matches.get_one::<PathBuf>("folder").expect("clap requires it")
+/// The flags of every command that changes the description.
+#[derive(clap::Args)]
+pub(super) struct ChangeFlags {
+    /// Print the changes and the remaining steps, and write nothing.
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[command(flatten)]
+    pub(super) force: Force,
+    /// Write the steps as a scenario for zipnet-sim, even with --dry-run.
+    #[arg(long, value_name = "FILE")]
+    pub(super) scenario: Option<PathBuf>,
+    /// Then install or update the nodes of this machine.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(super) install: bool,
+    /// Install, and also enable and start the service. A running one is not restarted.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(super) start: bool,
 }
 
-pub(super) fn subcommand(name: &'static str, about: &'static str) -> Command {
-    Command::new(name).about(about).arg(folder_argument("The deployment folder"))
+impl ChangeFlags {
+    pub(super) const fn is_forced(&self) -> bool {
+        self.force.force
+    }
 }
 
-pub(super) fn folder_argument(help: &'static str) -> Arg {
-    Arg::new("folder")
-        .required(true)
-        .value_name("FOLDER")
-        .value_parser(clap::value_parser!(PathBuf))
-        .help(help)
-}
-
-pub(super) fn node_argument() -> Arg {
-    Arg::new("node").required(true).value_name("NODE").help(
-        "Name of the node, its folder or its member, such as server-3, or at least six digits of its peer id",
-    )
-}
-
-pub(super) fn key_flag() -> Arg {
-    flags::option("key", "FILE")
-        .value_parser(clap::value_parser!(PathBuf))
-        .help("The operator's offline key [default: one in FOLDER/offline]")
+/// Parses the kind of a node, by one of these names.
+pub(super) fn kind(names: &'static [&'static str]) -> impl TypedValueParser<Value = Kind> {
+    PossibleValuesParser::new(names).map(|name| Kind::named(&name).expect("every name is that of a kind"))
 }
 
 impl Shared {
     pub(super) fn argument(&self) -> Arg {
-        flags::option(self.flag, self.entry().holds.placeholder()).value_parser(self.parse).help(self.help)
+        flags::argument(self.entry()).value_parser(self.parse).help(self.help)
     }
 }
 
 /// The shared settings that the flags name, by variable.
-pub(super) fn given_settings(matches: &ArgMatches) -> BTreeMap<&'static str, String> {
-    SHARED
-        .iter()
-        .filter_map(|shared| Some((shared.variable, matches.get_one::<String>(shared.flag)?.clone())))
-        .collect()
+pub(super) fn given_settings(flags: &BTreeMap<String, String>) -> BTreeMap<&'static str, String> {
+    SHARED.iter().filter_map(|shared| Some((shared.variable, flags.get(shared.variable)?.clone()))).collect()
 }

@@ -1,12 +1,10 @@
 //! `zipnet deployment cancel`: takes back what is only planned.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command};
 use zipnet_core::types::id::PeerId;
-use zipnet_process::flags;
 
-use super::arguments::{key_flag, subcommand};
+use super::arguments::ChangeFlags;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{DAMAGED, Deployment};
 use crate::tool::deployment::files::node_folder::APPLIED;
@@ -15,15 +13,24 @@ use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::descriptor;
 
-pub(crate) fn command() -> Command {
-    subcommand("cancel", "Take back an operator's unpublished changes to its list of servers, by signing a \
-         newer statement with its key")
-        .after_help("A signature cannot be withdrawn, so this signs a newer statement that names the published servers.")
-        .arg(key_flag())
-        .arg(flags::switch("edits").conflicts_with("key").help(
-            "Instead, restore deployment.toml and descriptor.json as they were last applied. The edited files are kept as \
-             NAME.cancelled",
-        ))
+/// Take back an operator's unpublished changes to its list of servers, by signing a newer statement with its key.
+#[derive(clap::Args)]
+#[command(
+    after_help = "A signature cannot be withdrawn, so this signs a newer statement that names the published \
+        servers."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// The operator's offline key [default: one in FOLDER/offline]
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Instead, restore deployment.toml and descriptor.json as they were last applied. The edited files are kept as
+    /// NAME.cancelled.
+    #[arg(long, conflicts_with = "key")]
+    pub(super) edits: bool,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
 /// This happens before the folder is read, because an edited file may be invalid.
@@ -41,7 +48,7 @@ pub(crate) fn restore(files: &mut Files) -> Result<Vec<&'static str>, CliError> 
     Ok(restored)
 }
 
-pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
     let (published, planned) =
         (deployment.next.descriptor.operators.clone(), deployment.next.planned.clone());
     let is_pending = |operator: &PeerId| published.servers_of(operator) != planned.servers_of(operator);
@@ -50,7 +57,7 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
             "no change to the servers is waiting to be published. Take back other changes with add, remove, move or set"
         );
     }
-    let [key] = &deployment.keys(matches.get_one("key"), |it| is_pending(&it.operator))?[..] else {
+    let [key] = &deployment.keys(arguments.key.as_ref(), |it| is_pending(&it.operator))?[..] else {
         bail!("pass the offline key of the operator whose change is to be cancelled as --key");
     };
     let operator = key.identity.peer();

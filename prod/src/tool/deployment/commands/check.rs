@@ -1,10 +1,10 @@
 //! `zipnet deployment check`: says what differs from the description, and what is left to do.
 
-use clap::{ArgMatches, Command};
-use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
-use zipnet_process::{flags, terminal};
+use std::path::PathBuf;
 
-use super::arguments::subcommand;
+use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
+use zipnet_process::terminal;
+
 use super::{install, offers, running};
 use crate::error::Outcome;
 use crate::tool::deployment::files::folder::{Deployment, MissingOffer};
@@ -16,22 +16,25 @@ use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
 use crate::tool::deployment::rules::plan::{self, progress};
 
-pub(crate) fn command() -> Command {
-    subcommand(
-        "check",
-        "Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to \
-         complete or undo an interrupted change",
-    )
-    .arg(flags::switch("peers").help("Also fail unless the other operators' nodes are known to have the same description"))
-    .after_help(
-        "It also verifies that your own key is an operator, and asks your running nodes what they still lack, and what \
-         the other operators have applied. Run it as root to include the nodes that are installed on this machine.\n\n\
-         Exit codes: 0 nothing differs and no step is left, 1 otherwise.",
-    )
+/// Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to complete or undo
+/// an interrupted change.
+#[derive(clap::Args)]
+#[command(
+    after_help = "It also verifies that your own key is an operator, and asks your running nodes what they still \
+        lack, and what the other operators have applied. Run it as root to include the nodes that are \
+        installed on this machine.\n\n\
+        Exit codes: 0 nothing differs and no step is left, 1 otherwise."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    folder: PathBuf,
+    /// Also fail unless the other operators' nodes are known to have the same description.
+    #[arg(long)]
+    peers: bool,
 }
 
-pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
-    let mut deployment = Deployment::open(files)?;
+pub(crate) async fn run(arguments: &Arguments) -> Outcome {
+    let mut deployment = Deployment::open(Files::lock(&arguments.folder)?)?;
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
@@ -117,6 +120,6 @@ pub(crate) async fn run(files: Files, matches: &ArgMatches) -> Outcome {
     let report = &deployment.report;
     let root = deployment.files.root();
     terminal::to_stdout(&(report.text(root, true) + &report.steps(root)));
-    let waits_for_peers = matches.get_flag("peers") && report.has_open_peers();
+    let waits_for_peers = arguments.peers && report.has_open_peers();
     Ok(u8::from(!report.is_settled() || waits_for_peers))
 }

@@ -1,10 +1,11 @@
 //! `zipnet deployment count`: makes pending members count for the floor of this folder's servers.
 
-use clap::{Arg, ArgMatches, Command};
+use std::path::PathBuf;
+
 use serde_json::Value;
 use zipnet_core::types::id::PeerId;
 
-use super::arguments::subcommand;
+use super::arguments::ChangeFlags;
 use super::select::NodeIndex;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
@@ -14,23 +15,25 @@ use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::words::short_ids;
 use crate::tool::node::page;
 
-pub(crate) fn command() -> Command {
-    subcommand("count", "Make pending members count for the participant floor of your own servers").arg(
-        Arg::new("member")
-            .value_name("MEMBER")
-            .num_args(1..)
-            .help("Its name or peer id [default: those that took part in your running server's last round]"),
-    )
+/// Make pending members count for the participant floor of your own servers.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// Its name or peer id [default: those that took part in your running server's last round]
+    pub(super) member: Vec<String>,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) async fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+pub(crate) async fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
     if deployment.active(Kind::Server).next().is_none() {
         bail!("only servers count members, and this folder has none");
     }
     let mut members = Vec::new();
-    if let Some(names) = matches.get_many::<String>("member") {
+    if !arguments.member.is_empty() {
         let index = NodeIndex::new(deployment)?;
-        for name in names {
+        for name in &arguments.member {
             members.push(index.find(name)?.peer.ok_or_else(|| format!("{name} is not a member"))?);
         }
     }

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 
-use super::arguments::subcommand;
-use super::founding;
+use super::arguments::ChangeFlags;
+use super::founding::{self, FoundingFlags};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described, read_folders};
 use crate::tool::deployment::files::member_names;
@@ -17,30 +16,34 @@ use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::request::Request;
 use crate::tool::secret::fresh_secret;
 
-pub(crate) fn command() -> Command {
-    subcommand("create", "Write the deployment.toml of a new instance from the public files of zipnet deployment request")
-        .after_help("Run it in the folder of one server's request. That server gets a new committee secret, and starts the log.")
-        .arg(
-            Arg::new("request")
-                .required(true)
-                .num_args(1..)
-                .value_name("REQUEST")
-                .value_parser(clap::value_parser!(PathBuf))
-                .help("The files of zipnet deployment request. The aggregator's comes before those of its standbys"),
-        )
-        .args(founding::arguments())
+/// Write the deployment.toml of a new instance from the public files of zipnet deployment request.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Run it in the folder of one server's request. That server gets a new committee secret, and \
+        starts the log."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// The files of zipnet deployment request. The aggregator's comes before those of its standbys.
+    #[arg(required = true)]
+    request: Vec<PathBuf>,
+    #[command(flatten)]
+    founding: FoundingFlags,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
 pub(crate) fn run(
     mut files: Files,
-    matches: &ArgMatches,
+    arguments: &Arguments,
     environment: &BTreeMap<String, String>,
 ) -> Result<Deployment, CliError> {
     if is_described(&files) {
         bail!("{} describes an instance already: change it with add, remove or set", files.root().display());
     }
     let (mut statements, mut nodes, mut requests) = (Vec::new(), Vec::new(), Vec::new());
-    for path in matches.get_many::<PathBuf>("request").expect("clap requires it") {
+    for path in &arguments.request {
         match Request::read(path)? {
             Request::Operator(statement) => {
                 for server in &statement.declares.servers {
@@ -60,7 +63,7 @@ pub(crate) fn run(
         }
     }
     founding::number(&mut nodes)?;
-    let description = founding::describe(statements, nodes, matches, environment)?;
+    let description = founding::describe(statements, nodes, &arguments.founding, environment)?;
     for (_, path, instance) in &requests {
         description.check_instance(instance).path_context("failed to use", path)?;
     }
@@ -84,7 +87,7 @@ pub(crate) fn run(
     }
     let mut deployment = Deployment::new(files, description, folders);
     member_names::record(&mut deployment, &members)?;
-    let traffic = founding::traffic(&deployment.next, matches);
+    let traffic = founding::traffic(&deployment.next, &arguments.founding);
     deployment.report.note(file::NAME, &traffic);
     Ok(deployment)
 }

@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use clap::{Arg, ArgMatches};
+use clap::builder::RangedI64ValueParser;
+use clap::{Arg, value_parser};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::wire::SERVERS_MAX;
@@ -10,70 +11,75 @@ use zipnet_facts::deployment::{MESSAGES_PER_DAY, send_delay_at};
 use zipnet_facts::variable::{
     HISTORY_DAYS, MAX_ABSENT, NUM_SLOTS, Policy, ROUND_PERIOD, ROW_BYTES, SEND_DELAY, recommended_floor,
 };
-use zipnet_process::flags;
 
 use super::arguments::given_settings;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::SHARED;
+use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, Rounds, period, requirements};
 use crate::tool::deployment::rules::words::fill;
+use crate::tool::descriptor::client_settings::Switch;
 use crate::tool::descriptor::{self, client_settings, show};
-use crate::tool::parameters;
+use crate::tool::parameters::{self, DeploymentDefaults};
+use crate::tool::table::{Table, Values};
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
 const SERVERS_MIN: usize = 3;
 
-pub(crate) fn count_flag(name: &'static str, least: i64) -> Arg {
-    flags::option(name, "N").value_parser(clap::value_parser!(u16).range(least..=10_000))
+/// Parses a number of nodes, keys or messages.
+pub(crate) fn count(least: i64) -> RangedI64ValueParser<u16> {
+    value_parser!(u16).range(least..=10_000)
 }
 
-pub(crate) fn arguments() -> impl Iterator<Item = Arg> {
-    let [absent, delay, key_lifetime, period] = &SHARED;
-    let floors = [
-        count_flag("min-participants", 2).help(
-            "Fixed participant floor of servers and clients [default: half of the clients, at least 2]",
-        ),
-        absent.argument().help(format!(
-            "{} [default: {}, or no limit with --min-participants]",
-            absent.help,
-            absent.recommended()
-        )),
-        count_flag("min-operators", 1).help("Number of operators that must keep a server [default: all]"),
-    ];
-    let timing = [
-        delay.argument().help(format!(
-            "{} [default: {}, or more with a shorter --round-period]",
-            delay.help,
-            delay.recommended()
-        )),
-        key_lifetime.argument().default_value(key_lifetime.recommended()),
-        period.argument().default_value(period.recommended()),
-    ];
-    let public = flags::switch("public").help(
-        "Let anybody read, and allow archives on web servers [default: only listed members and readers]",
-    );
-    floors
+/// The choices for a new instance.
+#[derive(clap::Args)]
+pub(crate) struct FoundingFlags {
+    /// Fixed participant floor of servers and clients [default: half of the clients, at least 2]
+    #[arg(long, value_name = "N", value_parser = count(2))]
+    min_participants: Option<u16>,
+    /// Number of operators that must keep a server [default: all]
+    #[arg(long, value_name = "N", value_parser = count(1))]
+    min_operators: Option<u16>,
+    #[command(flatten)]
+    settings: Values<SharedDefaults>,
+    /// Let anybody read, and allow archives on web servers [default: only listed members and readers]
+    #[arg(long)]
+    public: bool,
+    #[command(flatten)]
+    switch: Switch,
+    #[command(flatten)]
+    parameters: Values<DeploymentDefaults>,
+    /// Choose the round period and the vector's size for a budget of megabytes per client and day. A smaller vector
+    /// loses more messages when members disconnect.
+    #[arg(long, value_name = "MB", conflicts_with_all = [NUM_SLOTS, ROUND_PERIOD])]
+    metered: Option<u32>,
+    /// Expected number of messages per member and day.
+    #[arg(long, value_name = "N", value_parser = count(1), default_value_t = MESSAGES_PER_DAY)]
+    per_day: u16,
+}
+
+/// The shared settings, with their values in a new instance.
+struct SharedDefaults;
+
+impl Table for SharedDefaults {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        let [absent, delay, key_lifetime, period] = &SHARED;
+        let unless = |shared: &Shared, exception: &str| {
+            shared.argument().help(format!(
+                "{} [default: {}, or {exception}]",
+                shared.help,
+                shared.recommended()
+            ))
+        };
+        [
+            unless(absent, "no limit with --min-participants"),
+            unless(delay, "more with a shorter --round-period"),
+            key_lifetime.argument().default_value(key_lifetime.recommended()),
+            period.argument().default_value(period.recommended()),
+        ]
         .into_iter()
-        .chain(timing)
-        .chain([public, client_settings::switch()])
-        .chain(parameters::deployment_arguments())
-        .chain(budget_arguments())
-}
-
-fn budget_arguments() -> [Arg; 2] {
-    let metered = flags::option("metered", "MB")
-        .value_parser(clap::value_parser!(u32))
-        .conflicts_with_all([NUM_SLOTS, "round-period"])
-        .help(
-            "Choose the round period and the vector's size for a budget of megabytes per client and day. A smaller \
-             vector loses more messages when members disconnect",
-        );
-    let per_day = count_flag("per-day", 1)
-        .default_value(MESSAGES_PER_DAY.to_string())
-        .help("Expected number of messages per member and day");
-    [metered, per_day]
+    }
 }
 
 /// Numbers the nodes of each kind, and checks that they make an instance.
@@ -109,13 +115,12 @@ pub(crate) fn number(nodes: &mut [Node]) -> Result<(), CliError> {
 pub(crate) fn describe(
     statements: Vec<Statement>,
     nodes: Vec<Node>,
-    matches: &ArgMatches,
+    arguments: &FoundingFlags,
     environment: &BTreeMap<String, String>,
 ) -> Result<Description, CliError> {
-    let number = |name| matches.get_one::<u16>(name).copied().map(u32::from);
     let listed = u32::try_from(nodes.iter().filter(|it| it.kind == Kind::Client).count())?;
-    let mut settings = given_settings(matches);
-    let floor = match number("min-participants") {
+    let mut settings = given_settings(&arguments.settings);
+    let floor = match arguments.min_participants.map(u32::from) {
         Some(floor) if floor > listed => {
             bail!("--min-participants exceeds the {listed} clients, so no round could finish")
         }
@@ -128,12 +133,14 @@ pub(crate) fn describe(
 
     let period = period(&settings);
     settings.entry(SEND_DELAY).or_insert_with(|| send_delay_at(period).to_string());
-    let messages_per_day = u64::from(listed) * u64::from(per_day(matches));
-    let params = parameters::read_for_deployment(matches, environment, messages_per_day, period)?;
+    let messages_per_day = u64::from(listed) * u64::from(arguments.per_day);
+    let params =
+        parameters::read_for_deployment(&arguments.parameters, environment, messages_per_day, period)?;
 
-    let mut descriptor = descriptor::with_defaults(statements, params, number("min-operators"), floor)?;
-    descriptor.is_private = !matches.get_flag("public");
-    client_settings::toggle(&mut descriptor, matches, true);
+    let mut descriptor =
+        descriptor::with_defaults(statements, params, arguments.min_operators.map(u32::from), floor)?;
+    descriptor.is_private = !arguments.public;
+    client_settings::toggle(&mut descriptor, &arguments.switch, true);
     let mut description = Description { settings, ..Description::new(descriptor) };
     for node in nodes {
         match node.kind {
@@ -144,7 +151,7 @@ pub(crate) fn describe(
     description.descriptor.check_audience()?;
     description.confirm_audience();
     description.follow_statements()?;
-    meter(&mut description, matches, environment)?;
+    meter(&mut description, arguments, environment)?;
     description.publish_period()?;
     Ok(description)
 }
@@ -152,20 +159,20 @@ pub(crate) fn describe(
 /// Sizes the rounds for `--metered`, if that is given. The send delay stays as it is.
 fn meter(
     description: &mut Description,
-    matches: &ArgMatches,
+    arguments: &FoundingFlags,
     environment: &BTreeMap<String, String>,
 ) -> Result<(), CliError> {
-    let Some(budget) = matches.get_one::<u32>("metered") else { return Ok(()) };
+    let Some(budget) = &arguments.metered else { return Ok(()) };
     let params = description.descriptor.params;
     let is_coded = params.code().is_some();
-    if is_coded && matches.contains_id(ROW_BYTES) {
+    if is_coded && arguments.parameters.contains_key(ROW_BYTES) {
         bail!("--metered chooses the size of coded rows: leave out --row-bytes");
     }
 
-    let group = group(description, matches);
+    let group = group(description, arguments);
     let mut fitted = group.fit(params, f64::from(*budget));
     if let Err(Some(least)) = fitted
-        && !parameters::names_layout(matches, environment)
+        && !parameters::names_layout(&arguments.parameters, environment)
     {
         fitted = fit_slots_instead(group, f64::from(*budget), least);
     }
@@ -206,16 +213,12 @@ fn fit_slots_instead(group: Group, budget: f64, coded_least: f64) -> Result<Roun
 }
 
 /// The traffic and the delay that members can expect.
-pub(crate) fn traffic(description: &Description, matches: &ArgMatches) -> String {
-    group(description, matches).summary(Rounds::of(description))
+pub(crate) fn traffic(description: &Description, arguments: &FoundingFlags) -> String {
+    group(description, arguments).summary(Rounds::of(description))
 }
 
-fn group(description: &Description, matches: &ArgMatches) -> Group {
-    Group::of(description, per_day(matches))
-}
-
-fn per_day(matches: &ArgMatches) -> u16 {
-    *matches.get_one("per-day").expect("it has a default")
+fn group(description: &Description, arguments: &FoundingFlags) -> Group {
+    Group::of(description, arguments.per_day)
 }
 
 /// How many nodes of each kind there are.

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{Arg, ArgAction, ArgMatches, Command};
 use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX, Statement};
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 use zipnet_link::config::descriptor::{Descriptor, statement_text};
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
-use super::arguments::{folder_argument, root};
-use super::founding::{self, count_flag};
+use super::founding::{self, FoundingFlags, count};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::new_node::fresh_identity;
@@ -34,51 +32,67 @@ const TRIAL: &str = "This machine sees every secret, so its operator can identif
 const OFFLINE_NOTE: &str = "Move these operator keys to offline storage, and delete them here. No node needs them.\n\
      A key decides which servers the clients pin. Keep its .last file beside it.\n";
 
-pub(crate) fn command() -> Command {
-    let addresses = |name| {
-        flags::option(name, "HOST:PORT,...")
-            .action(ArgAction::Append)
-            .value_delimiter(',')
-            .value_parser(address)
-    };
-    Command::new("init")
-        .override_usage("zipnet init [OPTIONS] <FOLDER> --instance <NAME> --clients <N>\n       --servers <HOST:PORT,...> --aggregators <HOST:PORT,...>")
-        .about("Write the keys, descriptor and hardened settings of a trial deployment into a new folder")
-        .after_help(TRIAL)
-        .arg(folder_argument("Folder to create; it must not exist"))
-        .arg(instance_flag())
-        .arg(addresses("servers").required(true).help("Addresses of at least three servers"))
-        .arg(addresses("aggregators").required(true).help("Addresses of the aggregator, then of its standbys"))
-        .arg(addresses("relays").help("Addresses of relays"))
-        .arg(flags::option("archive", "URL").action(ArgAction::Append).help("Base URL of an archive; may be repeated"))
-        .arg(count_flag("clients", 2).required(true).help("Number of clients; only these may take part"))
-        .arg(count_flag("operators", 1).default_value("1").help("Number of operator keys; servers are assigned in turn"))
-        .args(founding::arguments())
-        .arg(flags::switch("dry-run").help("Print the summary and the next steps, and write nothing"))
+/// Write the keys, descriptor and hardened settings of a trial deployment into a new folder.
+#[derive(clap::Args)]
+#[command(
+    override_usage = "zipnet init [OPTIONS] <FOLDER> --instance <NAME> --clients <N>\n       --servers <HOST:PORT,...> \
+        --aggregators <HOST:PORT,...>",
+    after_help = TRIAL
+)]
+pub(crate) struct Arguments {
+    /// Folder to create; it must not exist.
+    folder: PathBuf,
+    #[command(flatten)]
+    instance: InstanceFlag,
+    /// Addresses of at least three servers.
+    #[arg(long, value_name = "HOST:PORT,...", required = true, value_delimiter = ',', value_parser = address)]
+    servers: Vec<String>,
+    /// Addresses of the aggregator, then of its standbys.
+    #[arg(long, value_name = "HOST:PORT,...", required = true, value_delimiter = ',', value_parser = address)]
+    aggregators: Vec<String>,
+    /// Addresses of relays.
+    #[arg(long, value_name = "HOST:PORT,...", value_delimiter = ',', value_parser = address)]
+    relays: Vec<String>,
+    /// Base URL of an archive; may be repeated.
+    #[arg(long, value_name = "URL")]
+    archive: Vec<String>,
+    /// Number of clients; only these may take part.
+    #[arg(long, value_name = "N", value_parser = count(2))]
+    clients: u16,
+    /// Number of operator keys; servers are assigned in turn.
+    #[arg(long, value_name = "N", value_parser = count(1), default_value = "1")]
+    operators: u16,
+    #[command(flatten)]
+    founding: FoundingFlags,
+    /// Print the summary and the next steps, and write nothing.
+    #[arg(long)]
+    dry_run: bool,
 }
 
-pub(crate) fn instance_flag() -> Arg {
-    let parser = |text: &str| {
-        Instance::new(text).map_err(|reason| reason.to_string())?;
-        (node::is_plain(text) && !text.starts_with('_')).then(|| text.to_owned()).ok_or_else(|| {
-            "expected letters, digits, '.', '_' and '-', starting with a letter or digit".to_owned()
-        })
-    };
-    flags::option("instance", "NAME")
-        .required(true)
-        .value_parser(parser)
-        .help("Name of the instance, such as acme.mixer.mainnet")
+/// The name of a new instance.
+#[derive(clap::Args)]
+pub(super) struct InstanceFlag {
+    /// Name of the instance, such as acme.mixer.mainnet.
+    #[arg(id = "instance", long = "instance", value_name = "NAME", value_parser = instance)]
+    pub(super) name: String,
+}
+
+fn instance(text: &str) -> Result<String, String> {
+    Instance::new(text).map_err(|reason| reason.to_string())?;
+    (node::is_plain(text) && !text.starts_with('_')).then(|| text.to_owned()).ok_or_else(|| {
+        "expected letters, digits, '.', '_' and '-', starting with a letter or digit".to_owned()
+    })
 }
 
 /// Writes the folder, or nothing.
-pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (folder, mut deployment) = (root(matches), deployment(matches, environment)?);
+pub(crate) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let (folder, mut deployment) = (&arguments.folder, deployment(arguments, environment)?);
     let exists = || format!("{} exists, and init never overwrites: choose a new folder", folder.display());
     if folder.exists() {
         return Err(exists().into());
     }
     deployment.plan()?;
-    let is_dry = matches.get_flag("dry-run");
+    let is_dry = arguments.dry_run;
     if !is_dry {
         DirBuilder::new().mode(0o700).create(folder).map_err(|reason| match reason.kind() {
             ErrorKind::AlreadyExists => exists().into(),
@@ -87,25 +101,20 @@ pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) 
         // This call created the folder, so it holds nothing else.
         deployment.save().inspect_err(|_| drop(fs::remove_dir_all(folder)))?;
     }
-    let traffic = founding::traffic(&deployment.next, matches);
+    let traffic = founding::traffic(&deployment.next, &arguments.founding);
     terminal::to_stdout(&next_steps(&mut deployment, &traffic, is_dry));
     founding::warn_of_stalls(&deployment.next);
     Ok(0)
 }
 
-fn count(matches: &ArgMatches, name: &str) -> usize {
-    usize::from(*matches.get_one::<u16>(name).expect("it is required or has a default"))
-}
-
-fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
-    let given =
-        |name| Vec::from_iter(matches.get_many::<String>(name).into_iter().flatten().cloned().map(Some));
+fn deployment(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Result<Deployment, CliError> {
+    let given = |addresses: &[String]| Vec::from_iter(addresses.iter().cloned().map(Some));
     let addresses = [
-        given("servers"),
-        given("aggregators"),
-        given("relays"),
-        vec![None; count(matches, "clients")],
-        given("archive"),
+        given(&arguments.servers),
+        given(&arguments.aggregators),
+        given(&arguments.relays),
+        vec![None; arguments.clients.into()],
+        given(&arguments.archive),
     ];
     let (mut nodes, mut identities) = (Vec::new(), Vec::new());
     for (kind, addresses) in Kind::ALL.into_iter().zip(addresses) {
@@ -119,8 +128,7 @@ fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> R
     }
     founding::number(&mut nodes)?;
 
-    let (mut files, instance) =
-        (Files::new(root(matches)), matches.get_one::<String>("instance").expect("clap requires it"));
+    let (mut files, instance) = (Files::new(&arguments.folder), &arguments.instance.name);
     let create = |(node, identity): (&Node, _)| {
         NodeFolder::create(&mut files, &node.name, instance, node.address.as_deref(), identity)
     };
@@ -130,8 +138,8 @@ fn deployment(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> R
     for path in folders.iter().filter_map(|it| it.file(COMMITTEE_SECRET_FILE)) {
         files.write(path, secret.clone(), Mode::Secret);
     }
-    let statements = operators(&mut files, &nodes, instance, count(matches, "operators"))?;
-    let description = founding::describe(statements, nodes, matches, environment)?;
+    let statements = operators(&mut files, &nodes, instance, arguments.operators.into())?;
+    let description = founding::describe(statements, nodes, &arguments.founding, environment)?;
     Descriptor::parse(&description.descriptor.text())?;
     Ok(Deployment::new(files, description, folders))
 }

@@ -1,14 +1,13 @@
 //! `zipnet deployment install`: installs or updates a node as a systemd service.
 
+use std::path::PathBuf;
 use std::process;
 
-use clap::{Arg, ArgMatches, Command};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::offer;
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
-use super::add;
-use super::arguments::{folder_argument, root};
+use super::arguments::kind;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::machine::{Machine, Service};
@@ -32,41 +31,40 @@ struct Options<'a> {
 /// The package does not create this user.
 const ADD_ARCHIVE_USER: &str = "useradd --system zipnet-archive";
 
-pub(crate) fn command() -> Command {
-    Command::new("install")
-        .about("Install or update a node as a systemd service; run it as root")
-        .after_help(
-            "An update needs no secrets. It installs the lists, the descriptor and the settings that have changed in node.env, \
-             and keeps the other settings of this machine. DESTDIR names another root folder.",
-        )
-        .arg(folder_argument("The node's folder"))
-        .arg(Arg::new("name").value_name("NAME").help(
-            "The service is zipnet-ROLE@NAME. Each node on a machine needs its own [default: the instance's name]",
-        ))
-        .arg(
-            add::kind_argument(&["server", "aggregator", "relay", "client", "archive"])
-                .long("kind")
-                .required(false)
-                .help("The kind of node [default: as in the heading of node.env]"),
-        )
-        .arg(flags::switch("force").help("Install even an outdated copy, a weaker setting, or a peer that was dropped"))
-        .arg(flags::switch("dry-run").help("Check and print the changes, and write nothing"))
-        .arg(start_flag().conflicts_with("dry-run"))
+/// Install or update a node as a systemd service; run it as root.
+#[derive(clap::Args)]
+#[command(
+    after_help = "An update needs no secrets. It installs the lists, the descriptor and the settings that have \
+        changed in node.env, and keeps the other settings of this machine. DESTDIR names another root \
+        folder."
+)]
+pub(crate) struct Arguments {
+    /// The node's folder.
+    folder: PathBuf,
+    /// The service is zipnet-ROLE@NAME. Each node on a machine needs its own [default: the instance's name]
+    name: Option<String>,
+    /// The kind of node [default: as in the heading of node.env]
+    #[arg(long, value_parser = kind(&["server", "aggregator", "relay", "client", "archive"]))]
+    kind: Option<Kind>,
+    /// Install even an outdated copy, a weaker setting, or a peer that was dropped.
+    #[arg(long)]
+    force: bool,
+    /// Check and print the changes, and write nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Install, and also enable and start the service. A running one is not restarted.
+    #[arg(long, conflicts_with = "dry_run")]
+    start: bool,
 }
 
-pub(crate) fn start_flag() -> Arg {
-    flags::switch("start")
-        .help("Install, and also enable and start the service. A running one is not restarted")
-}
-
-pub(crate) fn run(matches: &ArgMatches) -> Outcome {
-    let name = matches.get_one::<String>("name").map(String::as_str);
+pub(crate) fn run(arguments: &Arguments) -> Outcome {
+    let name = arguments.name.as_deref();
     if name.is_some_and(|name| !node::is_plain(name)) {
         return Err("NAME may contain only letters, digits, '.', '_' and '-'")
             .exit_code(ExitCode::Usage.number());
     }
-    let [is_forced, is_dry, starts] = ["force", "dry-run", "start"].map(|flag| matches.get_flag(flag));
-    install(&Source::read(root(matches), add::kind(matches))?, &Options { name, is_forced, is_dry, starts })
+    let &Arguments { force: is_forced, dry_run: is_dry, start: starts, .. } = arguments;
+    install(&Source::read(&arguments.folder, arguments.kind)?, &Options { name, is_forced, is_dry, starts })
         .map(|()| 0)
 }
 

@@ -1,12 +1,12 @@
 //! `zipnet deployment publish`: publishes this operator's statements, and removes the servers that they replace.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use clap::{ArgMatches, Command};
 use zipnet_facts::variable::SECRET_FILE;
 use zipnet_process::flags;
 
-use super::arguments::{key_flag, root, subcommand};
+use super::arguments::ChangeFlags;
 use super::running;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::files::folder::Deployment;
@@ -15,32 +15,50 @@ use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
-use crate::tool::descriptor::publish::{Publication, publish, secret_flag};
+use crate::tool::descriptor::publish::{Publication, publish};
 use crate::tool::descriptor::sign::Key;
+use crate::tool::proxy::ProxyFlag;
+use crate::tool::table::Values;
 use crate::tool::{descriptor, proxy};
 
-pub(crate) fn command() -> Command {
-    subcommand("publish", "Publish your planned statement, and remove a server that it replaces")
-        .after_help("It waits until a new server takes part in rounds. With your key, it then signs your history, which members who are away need to confirm the rounds before that server. After a move, it needs the key to sign the new address.")
-        .arg(key_flag())
-        .arg(secret_flag().help("Secret of one of your nodes, to read the rounds of a private instance [default: one in FOLDER]"))
-        .arg(proxy::argument())
-        .arg(flags::duration_option("within").default_value("2m").help("Timeout, such as 60s or 5m"))
+/// Publish your planned statement, and remove a server that it replaces.
+#[derive(clap::Args)]
+#[command(
+    after_help = "It waits until a new server takes part in rounds. With your key, it then signs your history, \
+        which members who are away need to confirm the rounds before that server. After a move, it needs \
+        the key to sign the new address."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// The operator's offline key [default: one in FOLDER/offline]
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Secret of one of your nodes, to read the rounds of a private instance [default: one in FOLDER]
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    #[command(flatten)]
+    proxy: Values<ProxyFlag>,
+    /// Timeout, such as 60s or 5m.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "2m")]
+    within: Duration,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Result<Deployment, CliError> {
+pub(crate) async fn run(mut deployment: Deployment, arguments: &Arguments) -> Result<Deployment, CliError> {
     deployment.verify_own_key()?;
     let is_applied = deployment.plan()?.iter().all(|step| matches!(step, Step::Share | Step::Publish(_)));
     if !is_applied {
         bail!("this folder has a change that is not applied: run zipnet deployment apply first");
     }
     if let Some(node) = running::ask(&deployment).await.iter().find(|node| node.must_move())
-        && !matches.get_flag("force")
+        && !arguments.change.is_forced()
     {
         bail!("{} still runs at its old address: restart it first", deployment.name(node.peer));
     }
-    let keys = sign_moves(&mut deployment, matches)?;
-    Consent { fingerprint: None, is_forced: matches.get_flag("force") }
+    let keys = sign_moves(&mut deployment, arguments)?;
+    Consent { fingerprint: None, is_forced: arguments.change.is_forced() }
         .decide(deployment.risks.clone(), &deployment.next)?;
     let own = deployment
         .next
@@ -48,9 +66,9 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
         .map(|statement| statement.operator)
         .filter(|key| deployment.acts_for(*key));
     let paths = Vec::from_iter(
-        own.filter_map(|key| Some((key, root(matches).join(deployment.statement_file(key)?)))),
+        own.filter_map(|key| Some((key, arguments.folder.join(deployment.statement_file(key)?)))),
     );
-    if matches.get_flag("dry-run") {
+    if arguments.change.dry_run {
         for (_, path) in paths {
             deployment
                 .report
@@ -60,26 +78,26 @@ pub(crate) async fn run(mut deployment: Deployment, matches: &ArgMatches) -> Res
     }
     // A signature is stored before it leaves this machine, and the folder is not locked during the wait.
     deployment.save()?;
-    let secret_file = matches.get_one("secret-file").cloned().or_else(|| listed_secret(&deployment));
+    let secret_file = arguments.secret_file.clone().or_else(|| listed_secret(&deployment));
     drop(deployment);
     let descriptor =
-        PathBuf::from_iter(Path::new(".").join(root(matches)).join(descriptor::FILE).components());
+        PathBuf::from_iter(Path::new(".").join(&arguments.folder).join(descriptor::FILE).components());
     for (operator, statement) in &paths {
         let publication = Publication {
             statement,
             descriptor: &descriptor,
             bootstrap: None,
             secret_file: secret_file.clone(),
-            proxy: proxy::choose(matches, secret_file.as_deref().and_then(Path::parent))?,
+            proxy: proxy::choose(&arguments.proxy, secret_file.as_deref().and_then(Path::parent))?,
             refreshes: true,
-            is_forced: matches.get_flag("force"),
-            within: *matches.get_one("within").expect("it has a default"),
+            is_forced: arguments.change.is_forced(),
+            within: arguments.within,
             key: keys.iter().find(|key| key.identity.peer() == *operator),
         };
         publish(&publication).await?;
     }
 
-    let mut deployment = Deployment::open(Files::lock(root(matches))?)?;
+    let mut deployment = Deployment::open(Files::lock(&arguments.folder)?)?;
     deployment.own_keys = deployment.ownership()?.keys;
     for server in Vec::from_iter(deployment.next.of_kind(Kind::Server).cloned()) {
         let is_named =
@@ -114,10 +132,10 @@ pub(crate) fn resume(deployment: &Deployment, steps: &mut Vec<Step>) {
 }
 
 /// Signs the statements that have an outdated address. Returns the keys at hand of the operators that may publish.
-fn sign_moves(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Vec<Key>, CliError> {
+fn sign_moves(deployment: &mut Deployment, arguments: &Arguments) -> Result<Vec<Key>, CliError> {
     let mut due = order::remaining(&deployment.next);
     due.retain(
-        |step| matches!(step, Step::Sign(key) if matches.contains_id("key") || deployment.acts_for(*key)),
+        |step| matches!(step, Step::Sign(key) if arguments.key.is_some() || deployment.acts_for(*key)),
     );
     let unpublished = Vec::from_iter(deployment.next.unpublished().map(|statement| statement.operator));
     if due.is_empty() && unpublished.is_empty() {
@@ -125,9 +143,9 @@ fn sign_moves(deployment: &mut Deployment, matches: &ArgMatches) -> Result<Vec<K
     }
     let has_moved = |operator| due.contains(&Step::Sign(operator));
     let keys = deployment
-        .keys(matches.get_one("key"), |it| has_moved(it.operator) || unpublished.contains(&it.operator))?;
+        .keys(arguments.key.as_ref(), |it| has_moved(it.operator) || unpublished.contains(&it.operator))?;
     let moved = Vec::from_iter(keys.iter().filter(|key| has_moved(key.identity.peer())));
-    if !due.is_empty() && moved.is_empty() && !matches.contains_id("key") {
+    if !due.is_empty() && moved.is_empty() && arguments.key.is_none() {
         bail!("your statement has an outdated address: pass your offline key as --key");
     }
     for key in moved {

@@ -1,12 +1,9 @@
-//! The flag `--scenario`, and the file that it names.
+//! The file that `--scenario` names.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
-
-use clap::{Arg, ArgMatches};
-use zipnet_process::flags;
 
 use crate::error::{CliError, Context as _, bail};
 use crate::files;
@@ -17,19 +14,13 @@ use crate::tool::deployment::rules::rehearsal::{HEADING, Rehearsal, State};
 use crate::tool::deployment::rules::words::fill;
 use crate::tool::shell::quoted;
 
-pub(crate) fn flag() -> Arg {
-    flags::option("scenario", "FILE")
-        .value_parser(clap::value_parser!(PathBuf))
-        .help("Write the steps as a scenario for zipnet-sim, even with --dry-run")
-}
-
 /// Writes the rehearsal of a change if the flag is given, and returns the text that tells the operator how to run it.
 pub(crate) fn write(
     deployment: &Deployment,
     steps: &[Step],
-    matches: &ArgMatches,
+    scenario: Option<&Path>,
 ) -> Result<String, CliError> {
-    let Some(path) = matches.get_one::<PathBuf>("scenario") else { return Ok(String::new()) };
+    let Some(path) = scenario else { return Ok(String::new()) };
     let [mut before, mut after] = [&deployment.applied, &deployment.next].map(|it| State {
         description: it.clone(),
         local: BTreeMap::new(),

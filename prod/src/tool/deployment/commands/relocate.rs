@@ -1,24 +1,28 @@
 //! `zipnet deployment move`: gives a node another address.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
 
-use super::add::address_argument;
-use super::arguments::{node_argument, subcommand};
+use super::arguments::ChangeFlags;
 use super::select;
 use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node;
 
-pub(crate) fn command() -> Command {
-    subcommand("move", "Give a server, aggregator or relay another address, and print the remaining steps")
-        .arg(node_argument())
-        .arg(address_argument("Its new address as HOST:PORT").required(true))
+/// Give a server, aggregator or relay another address, and print the remaining steps.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// Name of the node, its folder or its member, such as server-3, or at least six digits of its peer id.
+    node: String,
+    /// Its new address as HOST:PORT.
+    address: String,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let [name, address] =
-        ["node", "address"].map(|name| matches.get_one::<String>(name).expect("clap requires it"));
-    let peer = select::find(deployment, name)?.peer.ok_or(Error::NoAddress)?;
-    Ok(deployment.next.relocate(peer, &node::address(address)?)?)
+pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
+    let peer = select::find(deployment, &arguments.node)?.peer.ok_or(Error::NoAddress)?;
+    Ok(deployment.next.relocate(peer, &node::address(&arguments.address)?)?)
 }

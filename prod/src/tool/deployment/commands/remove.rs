@@ -1,32 +1,48 @@
 //! `zipnet deployment remove`: removes a node, or members.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
+
 use zipnet_facts::pasted;
 use zipnet_link::config::parse_peer;
 
-use super::arguments::{key_flag, node_argument, subcommand};
+use super::arguments::ChangeFlags;
 use super::select::{self, NodeIndex, Selected};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::statements::OFFLINE;
 use crate::tool::deployment::rules::node::{self, Kind};
+use crate::tool::descriptor::verify::Fingerprint;
 
-pub(crate) fn command() -> Command {
-    subcommand("remove", "Remove a server, client, aggregator, relay, reader or archive from deployment.toml, update the nodes' \
-         files, and print the remaining steps; stops no node")
-        .after_help("Several members can be removed at once. An archive can also be named by its URL. The node's folder is marked as removed, and is not deleted. \
-            Naming another operator's server without --key, or that operator's public key, drops the operator.")
-        .arg(node_argument().num_args(1..))
-        .arg(key_flag())
+/// Remove a server, client, aggregator, relay, reader or archive from deployment.toml, update the nodes' files, and
+/// print the remaining steps; stops no node.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Several members can be removed at once. An archive can also be named by its URL. The node's \
+        folder is marked as removed, and is not deleted. Naming another operator's server without --key, \
+        or that operator's public key, drops the operator."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    /// Name of the node, its folder or its member, such as server-3, or at least six digits of its peer id.
+    #[arg(required = true)]
+    node: Vec<String>,
+    /// The operator's offline key [default: one in FOLDER/offline]
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    #[command(flatten)]
+    pub(super) fingerprint: Fingerprint,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
-    let all = Vec::from_iter(matches.get_many::<String>("node").expect("clap requires it"));
-    if let [written] = all[..] {
-        return remove_one(deployment, written, matches);
+pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
+    let all = &arguments.node;
+    if let [written] = &all[..] {
+        return remove_one(deployment, written, arguments);
     }
 
-    let index = NodeIndex::new(deployment).context(all[0])?;
+    let index = NodeIndex::new(deployment).context(&all[0])?;
     let mut members = Vec::new();
     for written in all {
         let Selected { name, kind, peer, .. } = index.find(written).context(written)?;
@@ -43,7 +59,7 @@ pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(
     Ok(())
 }
 
-fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) -> Result<(), CliError> {
+fn remove_one(deployment: &mut Deployment, written: &str, arguments: &Arguments) -> Result<(), CliError> {
     if let Some(key) =
         parse_peer(&pasted::digits(written)).filter(|key| deployment.next.planned.get(key).is_some())
     {
@@ -66,7 +82,7 @@ fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) 
         bail!("{name} is the only aggregator: add another aggregator first");
     }
     let is_foreign =
-        !matches.contains_id("key") && !deployment.files.exists(OFFLINE) && deployment.folder(peer).is_none();
+        arguments.key.is_none() && !deployment.files.exists(OFFLINE) && deployment.folder(peer).is_none();
     if let Some(key) = description.node(peer).and_then(|node| node.operator)
         && is_foreign
         && description.is_published(peer)
@@ -89,9 +105,9 @@ fn remove_one(deployment: &mut Deployment, written: &str, matches: &ArgMatches) 
     let predecessor = operator.and(replaces).or(unpinned).and_then(|it| description.node(it)).cloned();
 
     let key = match kind {
-        Kind::Server => deployment.key_of(matches.get_one("key"), peer)?,
+        Kind::Server => deployment.key_of(arguments.key.as_ref(), peer)?,
         Kind::Aggregator => deployment
-            .keys(matches.get_one("key"), |it| it.declares.addresses.contains_key(&peer))?
+            .keys(arguments.key.as_ref(), |it| it.declares.addresses.contains_key(&peer))?
             .into_iter()
             .next(),
         Kind::Relay | Kind::Client | Kind::Archive | Kind::Reader => None,

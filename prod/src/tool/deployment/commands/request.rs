@@ -5,15 +5,15 @@ use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command};
 use zipnet_core::checks::Strict;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_facts::variable::{ADVERTISE, INSTANCE};
 use zipnet_link::config::descriptor::{parse_statement, statement_text};
-use zipnet_process::{flags, terminal};
+use zipnet_process::terminal;
 
-use super::arguments::{key_flag, root, subcommand};
-use super::{add, init};
+use super::add;
+use super::arguments::kind;
+use super::init::InstanceFlag;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::deployment::files::folder::{is_described, read_folders};
@@ -30,35 +30,35 @@ use crate::tool::join::location::{Locations, warn_of_second};
 use crate::tool::secret::fresh_secret;
 use crate::tool::shell::word;
 
-pub(crate) fn command() -> Command {
-    subcommand(
-        "request",
-        "Create a node's secret on this machine, and a public file that asks the operators to add the node",
-    )
-    .after_help(
-        "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret. A person who \
-         reads and writes uses zipnet join instead.",
-    )
-    .arg(add::kind_argument(&["server", "aggregator", "relay", "client"]))
-    .arg(add::address_argument("Its address as HOST:PORT. A client has none"))
-    .arg(init::instance_flag())
-    .arg(
-        key_flag().help(
-            "For a new operator's server: its offline key, which is created if necessary",
-        ),
-    )
-    .arg(
-        flags::option("to", "FILE")
-            .value_parser(clap::value_parser!(PathBuf))
-            .help("Where to put a copy of the public file. The operators know a member by this file's name"),
-    )
+/// Create a node's secret on this machine, and a public file that asks the operators to add the node.
+#[derive(clap::Args)]
+#[command(
+    after_help = "FOLDER is created if necessary. Until the node is admitted, repeating this keeps its secret. A \
+        person who reads and writes uses zipnet join instead."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    folder: PathBuf,
+    /// The kind of node.
+    #[arg(value_parser = kind(&["server", "aggregator", "relay", "client"]))]
+    kind: Kind,
+    /// Its address as HOST:PORT. A client has none.
+    address: Option<String>,
+    #[command(flatten)]
+    instance: InstanceFlag,
+    /// For a new operator's server: its offline key, which is created if necessary.
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// Where to put a copy of the public file. The operators know a member by this file's name.
+    #[arg(long, value_name = "FILE")]
+    to: Option<PathBuf>,
 }
 
-pub(crate) fn run(matches: &ArgMatches, environment: &BTreeMap<String, String>) -> Outcome {
-    let (root, kind) = (root(matches), add::kind(matches).expect("clap requires it"));
-    let (address, instance) =
-        (add::address(kind, matches)?, matches.get_one::<String>("instance").expect("clap requires it"));
-    let [key, copy] = ["key", "to"].map(|name| matches.get_one::<PathBuf>(name));
+pub(crate) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
+    let &Arguments { folder: ref root, kind, .. } = arguments;
+    let address = add::address(kind, arguments.address.as_ref())?;
+    let instance = &arguments.instance.name;
+    let [key, copy] = [&arguments.key, &arguments.to].map(Option::as_ref);
     if key.is_some() && kind != Kind::Server {
         bail!("only the request of a server is signed: leave out --key");
     } else if key.is_some() && key == copy {

@@ -1,12 +1,10 @@
 //! `zipnet deployment retire`: ends a removed node on this machine.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Command};
 use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, SECRET_FILE};
-use zipnet_process::{admin, flags, terminal};
+use zipnet_process::{admin, terminal};
 
-use super::arguments::{node_argument, root, subcommand};
 use super::install::systemctl;
 use crate::error::{Outcome, bail};
 use crate::tool::control::{leave, stop};
@@ -18,19 +16,22 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::state::wipe;
 
-pub(crate) fn command() -> Command {
-    subcommand("retire", "Stop a removed node for good, wipe its state, and delete its secrets")
-        .after_help("A server first leaves the committee. A service is disabled, which takes root.")
-        .arg(node_argument().help("Name of the node or of its folder"))
-        .arg(
-            flags::switch("force")
-                .help("Continue although the node is not found here, or a server does not run"),
-        )
+/// Stop a removed node for good, wipe its state, and delete its secrets.
+#[derive(clap::Args)]
+#[command(after_help = "A server first leaves the committee. A service is disabled, which takes root.")]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    folder: PathBuf,
+    /// Name of the node or of its folder.
+    node: String,
+    /// Continue although the node is not found here, or a server does not run.
+    #[arg(long)]
+    force: bool,
 }
 
-pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
-    let Deployment { mut files, applied, folders, .. } = Deployment::open(Files::lock(root(matches))?)?;
-    let name = matches.get_one::<String>("node").expect("clap requires it").trim_end_matches('/');
+pub(crate) async fn run(arguments: &Arguments) -> Outcome {
+    let Deployment { mut files, applied, folders, .. } = Deployment::open(Files::lock(&arguments.folder)?)?;
+    let name = arguments.node.trim_end_matches('/');
     let recorded = |folder: &NodeFolder| applied.removals.get(&folder.peer?)?.name.as_deref();
     let found = folders
         .iter()
@@ -44,7 +45,7 @@ pub(crate) async fn run(matches: &ArgMatches) -> Outcome {
     if applied.is_published(peer) {
         bail!("clients still wait for {name}: run zipnet deployment publish first");
     }
-    let (is_server, is_forced) = (folder.kind == Kind::Server, matches.get_flag("force"));
+    let (is_server, is_forced) = (folder.kind == Kind::Server, arguments.force);
     let has_secret = folder.file(SECRET_FILE).is_none_or(|path| files.exists(path));
     if let Some(Site { service, state }) = Site::find(&files, folder) {
         let state = Path::new(".").join(files.root()).join(state);

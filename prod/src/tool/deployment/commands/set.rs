@@ -1,44 +1,65 @@
 //! `zipnet deployment set`: the settings that all nodes share.
 
-use clap::{ArgMatches, Command};
+use std::path::PathBuf;
+
+use clap::Arg;
 use zipnet_facts::deployment::MESSAGES_PER_DAY;
 use zipnet_facts::variable::{MIN_PARTICIPANTS, ROUND_PERIOD};
 
-use super::arguments::{given_settings, subcommand};
+use super::arguments::{ChangeFlags, given_settings};
 use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, Rounds, requirements};
-use crate::tool::descriptor::client_settings;
-use crate::tool::descriptor::create::{audience_arguments, floor_arguments, set_audience, set_floors};
-use crate::tool::parameters;
+use crate::tool::descriptor::client_settings::{self, Switch};
+use crate::tool::descriptor::create::{Audience, Floors, set_audience, set_floors};
+use crate::tool::parameters::{self, NoDefaults};
+use crate::tool::table::{Table, Values};
 
-pub(crate) fn command() -> Command {
-    subcommand("set", "Change the round parameters, round period, floors, readers, send delay or key lifetime in \
-         deployment.toml, update the nodes' files, and print the remaining steps")
-        .after_help(
-            "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that you have \
-             edited with zipnet descriptor create --refresh.",
-        )
-        .args(parameters::edit_arguments())
-        .args(floor_arguments()).args(audience_arguments()).arg(client_settings::switch())
-        .args(SHARED.iter().map(Shared::argument))
+/// Change the round parameters, round period, floors, readers, send delay or key lifetime in deployment.toml,
+/// update the nodes' files, and print the remaining steps.
+#[derive(clap::Args)]
+#[command(
+    after_help = "What no flag names stays as it is. Without flags, this gives the nodes a descriptor.json that \
+        you have edited with zipnet descriptor create --refresh."
+)]
+pub(crate) struct Arguments {
+    /// The deployment folder.
+    pub(super) folder: PathBuf,
+    #[command(flatten)]
+    parameters: Values<NoDefaults>,
+    #[command(flatten)]
+    floors: Floors,
+    #[command(flatten)]
+    audience: Audience,
+    #[command(flatten)]
+    switch: Switch,
+    #[command(flatten)]
+    settings: Values<Shared>,
+    #[command(flatten)]
+    pub(super) change: ChangeFlags,
 }
 
-pub(crate) fn run(deployment: &mut Deployment, matches: &ArgMatches) -> Result<(), CliError> {
+impl Table for Shared {
+    fn arguments() -> impl Iterator<Item = Arg> {
+        SHARED.iter().map(Self::argument)
+    }
+}
+
+pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<(), CliError> {
     let Deployment { next, overrides, report, .. } = deployment;
     let former_needs = requirements(next);
     let former_rounds = Rounds::of(next);
-    let (mut descriptor, given) = (next.descriptor.clone(), given_settings(matches));
-    descriptor.params = parameters::edit(matches, &descriptor.params)?;
-    set_floors(&mut descriptor, matches)?;
-    let names_audience = set_audience(&mut descriptor, matches);
-    client_settings::toggle(&mut descriptor, matches, false);
+    let (mut descriptor, given) = (next.descriptor.clone(), given_settings(&arguments.settings));
+    descriptor.params = parameters::edit(&arguments.parameters, &descriptor.params)?;
+    set_floors(&mut descriptor, &arguments.floors)?;
+    let names_audience = set_audience(&mut descriptor, &arguments.audience);
+    client_settings::toggle(&mut descriptor, &arguments.switch, false);
     overrides.weaker_floors = given.is_empty() && !names_audience && descriptor == next.descriptor;
-    overrides.variables.extend(
-        given.keys().copied().chain(matches.contains_id("min-participants").then_some(MIN_PARTICIPANTS)),
-    );
+    overrides
+        .variables
+        .extend(given.keys().copied().chain(arguments.floors.min_participants.and(Some(MIN_PARTICIPANTS))));
     let names_period = given.contains_key(ROUND_PERIOD);
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;

@@ -10,6 +10,7 @@ use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
 use zipnet_facts::variable::{
     GroupSize, KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST,
 };
+use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
 
@@ -17,7 +18,7 @@ use super::node::Kind;
 
 pub(crate) struct Shared {
     pub(crate) variable: &'static str,
-    pub(crate) flag: &'static str,
+
     pub(crate) parse: fn(&str) -> Result<String, String>,
     pub(crate) help: &'static str,
 }
@@ -26,13 +27,13 @@ pub(crate) struct Shared {
 pub(crate) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
-        flag: "max-absent",
+
         parse: |text| text.parse::<MaxAbsent>().map(|it| it.to_string()).map_err(|reason| reason.to_string()),
         help: "Number or share of the listed clients that a round may lack",
     },
     Shared {
         variable: SEND_DELAY,
-        flag: "send-delay",
+
         parse: |text| {
             let rounds = text.parse().ok().filter(|rounds: &u32| *rounds <= SEND_DELAY_MOST);
             rounds
@@ -43,13 +44,13 @@ pub(crate) const SHARED: [Shared; 4] = [
     },
     Shared {
         variable: KEY_LIFETIME,
-        flag: "key-lifetime",
+
         parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
         help: "Age at which servers and clients replace a round key",
     },
     Shared {
         variable: ROUND_PERIOD,
-        flag: "round-period",
+
         parse: |text| duration(text, Duration::from_secs(1)..=ROUND_PERIOD_MAX, "from 1s to 30s"),
         help: "Interval between rounds, on all servers",
     },
@@ -95,7 +96,7 @@ impl Shared {
 
     /// Its name in the description's file.
     pub(crate) fn key(&self) -> String {
-        self.flag.replace('-', "_")
+        ClientSettings::key(self.variable)
     }
 }
 

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use clap::ArgMatches;
 use serde_json::Value;
 use tokio::time::timeout;
-use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, INSTANCE, KEY_LIFETIME, RELAY_OF, RELAYS, SECRET};
 use zipnet_link::config::parameter_settings;
@@ -21,7 +19,7 @@ use super::synthetic::SyntheticRelay;
 use super::{Shape, host};
 use crate::error::CliError;
 use crate::tool::node::page;
-use crate::tool::testnet::processes::{Network, Node};
+use crate::tool::testnet::processes::{Binaries, Network, Node};
 
 /// The longest wait in [`Instance::poll`].
 const POLL: Duration = Duration::from_millis(50);
@@ -43,12 +41,13 @@ pub(super) struct Instance {
 impl Instance {
     /// Prepares the settings, and starts nothing.
     pub(super) fn new(
-        matches: &ArgMatches,
+        binaries: &Binaries,
         name: &'static str,
         shape: Shape,
         fold_deadline: Duration,
+        key_lifetime: Option<&str>,
     ) -> Result<Self, CliError> {
-        let mut network = Network::new(matches, name, "info,zipnet_node::committee=debug")?;
+        let mut network = Network::new(binaries, None, name, "info,zipnet_node::committee=debug")?;
         network.is_dumpable = true;
         let millis = |time: Duration| format!("{}ms", time.as_millis());
         let round_deadline = ROUND_DEADLINE.max(2 * fold_deadline.max(shape.period));
@@ -60,15 +59,12 @@ impl Instance {
         ];
         network.aggregator = vec![("ZIPNET_FOLD_DEADLINE", millis(fold_deadline))];
         network.clients = vec![("RUST_LOG", "info".to_owned())];
-        // The binaries of an earlier release do not know these variables.
-        if shape.params != RoundParams::DEFAULT {
-            for variables in [&mut network.servers, &mut network.aggregator, &mut network.clients] {
-                variables.extend(parameter_settings(&shape.params));
-            }
+        for variables in [&mut network.servers, &mut network.aggregator, &mut network.clients] {
+            variables.extend(parameter_settings(&shape.params));
         }
-        if let Ok(Some(lifetime)) = matches.try_get_one::<String>("key-lifetime") {
+        if let Some(lifetime) = key_lifetime {
             for variables in [&mut network.servers, &mut network.clients] {
-                variables.push((KEY_LIFETIME, lifetime.clone()));
+                variables.push((KEY_LIFETIME, lifetime.to_owned()));
             }
         }
         let patience = DEADLINES_WAITED * round_deadline;

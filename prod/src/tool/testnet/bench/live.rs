@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use clap::{ArgMatches, Command};
+use clap::value_parser;
 use serde::Serialize;
 use tokio::time::MissedTickBehavior;
 use zipnet_process::{flags, terminal};
@@ -14,56 +14,54 @@ use super::growth::{Usage, Watch};
 use super::instance::Instance;
 use super::ledger::{Ledger, MESSAGE, outcomes_text};
 use super::rounds::Rounds;
-use super::{Interrupt, Shape, count, count_option, report, time, time_option, unless_interrupted};
+use super::{Common, Interrupt, Shape, count, report, unless_interrupted};
 use crate::error::{CliError, Outcome};
 
 /// How often memory and open files are sampled.
 const SAMPLE: Duration = Duration::from_secs(2);
 
-pub(super) fn command() -> Command {
-    Command::new("live")
-        .about("Run an instance on loopback, and measure round times and the growth of memory and open files")
-        .arg(count_option("servers", 1, "3", "Number of servers"))
-        .arg(count_option(
-            "clients",
-            1,
-            "100",
-            "Number of clients, each with its own identity and connection",
-        ))
-        .arg(time_option("period", "500ms", "Interval between rounds"))
-        .arg(time_option("for", "1m", "How long to measure, once every client is registered"))
-        .arg(
-            count_option("publish", 0, "160", "Clients per thousand that publish in each round")
-                .value_parser(clap::value_parser!(u16).range(0..=1_000)),
-        )
-        .arg(flags::switch("rolling-restart").help("Restart every server in turn, halfway through"))
+/// Run an instance on loopback, and measure round times and the growth of memory and open files.
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Number of servers.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = count(1))]
+    servers: usize,
+    /// Number of clients, each with its own identity and connection.
+    #[arg(long, value_name = "N", default_value = "100", value_parser = count(1))]
+    clients: usize,
+    /// Interval between rounds.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "500ms")]
+    period: Duration,
+    /// How long to measure, once every client is registered.
+    #[arg(long = "for", value_name = "TIME", value_parser = flags::duration, default_value = "1m")]
+    lasts: Duration,
+    /// Clients per thousand that publish in each round.
+    #[arg(long, value_name = "N", default_value = "160", value_parser = value_parser!(u16).range(0..=1_000))]
+    publish: u16,
+    /// Restart every server in turn, halfway through.
+    #[arg(long)]
+    rolling_restart: bool,
+    #[command(flatten)]
+    common: Common,
 }
 
 /// Fails if a message was lost, a round was abandoned without a restart, or a process grew.
-pub(super) async fn run(matches: &ArgMatches, shape: Shape, interrupt: Interrupt<'_>) -> Outcome {
-    let plan = Plan {
-        shape,
-        publish: count(matches, "publish"),
-        lasts: time(matches, "for"),
-        rolling: matches.get_flag("rolling-restart"),
-    };
-    let mut instance = Instance::new(matches, "bench.live", shape, shape.period)?;
-    let measured = unless_interrupted(interrupt, measure(&plan, &mut instance)).await;
+pub(super) async fn run(
+    arguments: &Arguments,
+    environment: &BTreeMap<String, String>,
+    interrupt: Interrupt<'_>,
+) -> Outcome {
+    let Arguments { common, .. } = arguments;
+    let shape = common.shape(arguments.servers, arguments.clients, arguments.period, environment)?;
+    let mut instance = Instance::new(&common.binaries, "bench.live", shape, shape.period, None)?;
+    let measured = unless_interrupted(interrupt, measure(arguments, shape, &mut instance)).await;
     let summary = instance.stop(measured).await?;
 
     for usage in summary.processes.iter().filter(|usage| usage.tolerated.is_none()) {
         let advice = if cfg!(target_os = "linux") { "try --for 20m" } else { "that needs Linux" };
         terminal::to_stderr(&format!("warning: {} was not checked for leaks; {advice}", usage.name));
     }
-    Ok(report(matches, &summary, &summary.failures))
-}
-
-struct Plan {
-    shape: Shape,
-    /// How many clients per thousand publish in each round.
-    publish: usize,
-    lasts: Duration,
-    rolling: bool,
+    Ok(report(common.output, &summary, &summary.failures))
 }
 
 /// What was measured.
@@ -134,8 +132,8 @@ impl Summary {
     }
 }
 
-async fn measure(plan: &Plan, instance: &mut Instance) -> Result<Summary, CliError> {
-    let Shape { servers, clients, period, .. } = plan.shape;
+async fn measure(plan: &Arguments, shape: Shape, instance: &mut Instance) -> Result<Summary, CliError> {
+    let Shape { servers, clients, period, .. } = shape;
     instance.start("server", servers).await?;
     instance.start("aggregator", 1).await?;
     let mut generator = instance.generator(clients, "server-1")?;
@@ -144,7 +142,7 @@ async fn measure(plan: &Plan, instance: &mut Instance) -> Result<Summary, CliErr
     terminal::to_stderr(&format!("measuring for {} s", plan.lasts.as_secs()));
     let mut watch = Watch::new(&instance.nodes);
     let started = Instant::now();
-    let mut restarts = if plan.rolling { (1..=servers).rev().collect() } else { Vec::new() };
+    let mut restarts = if plan.rolling_restart { (1..=servers).rev().collect() } else { Vec::new() };
     instance.rounds.reset();
     let mut publish = tokio::time::interval(period);
     let mut sample = tokio::time::interval(SAMPLE);
@@ -168,7 +166,7 @@ async fn measure(plan: &Plan, instance: &mut Instance) -> Result<Summary, CliErr
     }
     let measured_s = started.elapsed().as_secs();
     instance.settle(&generator).await?;
-    Ok(summary(&plan.shape, measured_s, &instance.rounds, &generator.ledger(), &watch))
+    Ok(summary(&shape, measured_s, &instance.rounds, &generator.ledger(), &watch))
 }
 
 fn summary(shape: &Shape, measured_s: u64, rounds: &Rounds, ledger: &Ledger, watch: &Watch) -> Summary {
@@ -202,7 +200,7 @@ fn summary(shape: &Shape, measured_s: u64, rounds: &Rounds, ledger: &Ledger, wat
 }
 
 /// Returns `true` with a probability of `permille` in 1,000.
-fn drawn(permille: usize) -> bool {
+fn drawn(permille: u16) -> bool {
     let [low, high, ..] = random();
-    usize::from(u16::from_le_bytes([low, high])) % 1000 < permille
+    u16::from_le_bytes([low, high]) % 1000 < permille
 }

@@ -7,8 +7,9 @@ use std::iter::Cycle;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use clap::{Arg, ArgMatches, Command};
+use clap::value_parser;
 use tokio::time::sleep;
+use zipnet_facts::duration::canonical;
 use zipnet_process::{flags, terminal};
 use zipnet_reports_format::run::idle::MARGIN;
 use zipnet_reports_format::words::counted_len;
@@ -21,9 +22,7 @@ use super::ledger::MESSAGE;
 use super::rounds::Step;
 use super::synthetic::{LIMITS, SyntheticRelay};
 use super::usage::{allow_sockets, cpu_time, resident_kib};
-use super::{
-    Interrupt, Shape, count, count_option, reference, report, time, time_option, unless_interrupted,
-};
+use super::{Common, Interrupt, Shape, count, reference, report, unless_interrupted};
 use crate::error::{CliError, Outcome};
 use crate::tool::testnet::processes::Node;
 
@@ -35,43 +34,85 @@ const REFERENCE_ROUNDS: usize = 20;
 /// With the connected clients and one batch of new keys, these fit into a registry.
 const SYNTHETIC_MAX: i64 = 250_000;
 
-pub(super) fn command() -> Command {
-    Command::new("load")
-        .about(
-            "Run an instance on loopback, and measure the CPU time and memory that each client costs it, \
-             compared with QUIC alone",
-        )
-        .args(arguments())
-        .arg(
-            flags::option("synthetic-clients", "N")
-                .value_parser(clap::value_parser!(u32).range(0..=SYNTHETIC_MAX))
-                .help("Number of further clients, for which synthetic relays stand in"),
-        )
-        .arg(
-            count_option("synthetic-relays", 1, "1", "Number of synthetic relays")
-                .value_parser(clap::value_parser!(u16).range(1..=64))
-                .requires("synthetic-clients"),
-        )
-        .after_help(LIMITS)
+/// Run an instance on loopback, and measure the CPU time and memory that each client costs it, compared with QUIC
+/// alone.
+#[derive(clap::Args)]
+#[command(after_help = LIMITS)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    measurement: Measurement,
+    /// Number of further clients, for which synthetic relays stand in.
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(0..=SYNTHETIC_MAX))]
+    synthetic_clients: Option<u32>,
+    /// Number of synthetic relays.
+    #[arg(
+        long,
+        value_name = "N",
+        default_value = "1",
+        value_parser = value_parser!(u16).range(1..=64),
+        requires = "synthetic_clients"
+    )]
+    synthetic_relays: u16,
+    #[command(flatten)]
+    common: Common,
 }
 
 /// The options that describe one measurement.
-pub(super) fn arguments() -> [Arg; 9] {
-    [
-        count_option("servers", 1, "3", "Number of servers"),
-        count_option("clients", 2, "1000", "Number of clients, including one zipnet-client process"),
-        count_option("relays", 0, "0", "Number of relays between the clients and the aggregator"),
-        time_option("period", "1s", "Interval between rounds; a longer round delays the next"),
-        time_option("fold-deadline", "30s", "How long the aggregator waits for missing envelopes"),
-        count_option("warm-up", 0, "3", "Number of rounds before the measurement"),
-        count_option("rounds", 1, "20", "Number of measured rounds"),
-        flags::option("writers", "N|N%")
-            .default_value("4")
-            .value_parser(Writers::parse)
-            .help("Number or share of clients that publish in each round"),
-        flags::option("key-lifetime", "TIME")
-            .help("ZIPNET_KEY_LIFETIME of all servers and clients [default: 24h]"),
-    ]
+#[derive(clap::Args)]
+pub(super) struct Measurement {
+    /// Number of servers.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = count(1))]
+    servers: usize,
+    /// Number of clients, including one zipnet-client process.
+    #[arg(long, value_name = "N", default_value = "1000", value_parser = count(2))]
+    clients: usize,
+    /// Number of relays between the clients and the aggregator.
+    #[arg(long, value_name = "N", default_value = "0", value_parser = count(0))]
+    relays: usize,
+    /// Interval between rounds; a longer round delays the next.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "1s")]
+    period: Duration,
+    /// How long the aggregator waits for missing envelopes.
+    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "30s")]
+    fold_deadline: Duration,
+    /// Number of rounds before the measurement.
+    #[arg(long, value_name = "N", default_value = "3", value_parser = count(0))]
+    warm_up: usize,
+    /// Number of measured rounds.
+    #[arg(long, value_name = "N", default_value = "20", value_parser = count(1))]
+    rounds: usize,
+    /// Number or share of clients that publish in each round.
+    #[arg(long, value_name = "N|N%", default_value = "4", value_parser = Writers::parse)]
+    writers: Writers,
+    /// ZIPNET_KEY_LIFETIME of all servers and clients [default: 24h]
+    #[arg(long, value_name = "TIME")]
+    key_lifetime: Option<String>,
+}
+
+impl Measurement {
+    pub(super) fn shape(
+        &self,
+        common: &Common,
+        environment: &BTreeMap<String, String>,
+    ) -> Result<Shape, CliError> {
+        common.shape(self.servers, self.clients, self.period, environment)
+    }
+
+    /// The flags that repeat this measurement with another shape.
+    pub(super) fn flags(&self, shape: &Shape) -> Vec<String> {
+        let mut flags = vec![
+            format!("--servers={}", shape.servers),
+            format!("--clients={}", shape.clients),
+            format!("--relays={}", self.relays),
+            format!("--period={}", canonical(self.period)),
+            format!("--fold-deadline={}", canonical(self.fold_deadline)),
+            format!("--warm-up={}", self.warm_up),
+            format!("--rounds={}", self.rounds),
+            format!("--writers={}", self.writers.among(shape.clients)),
+        ];
+        flags.extend(self.key_lifetime.iter().map(|lifetime| format!("--key-lifetime={lifetime}")));
+        flags
+    }
 }
 
 /// How many clients publish in each round.
@@ -103,23 +144,31 @@ impl Writers {
 }
 
 /// Fails unless all rounds were full, and every message had the outcome that the records show.
-pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Interrupt<'_>) -> Outcome {
+pub(super) async fn run(
+    arguments: &Arguments,
+    environment: &BTreeMap<String, String>,
+    mut interrupt: Interrupt<'_>,
+) -> Outcome {
+    let Arguments { measurement, common, .. } = arguments;
+    let synthetic = arguments.synthetic_clients.unwrap_or(0) as usize;
+    let shape = Shape { synthetic, ..measurement.shape(common, environment)? };
     allow_sockets(shape.clients)?;
     if cfg!(debug_assertions) {
         terminal::to_stderr(
             "warning: a debug build distorts the ratio to bare quinn; build with cargo build --profile dist",
         );
     }
-    let writers = matches.get_one::<Writers>("writers").expect("it has a default").among(shape.clients);
     let plan = Plan {
         shape,
-        relays: count(matches, "relays"),
-        synthetic_relays: count(matches, "synthetic-relays").min(shape.synthetic),
-        writers,
-        warm_up: count(matches, "warm-up"),
-        rounds: count(matches, "rounds"),
+        relays: measurement.relays,
+        synthetic_relays: usize::from(arguments.synthetic_relays).min(shape.synthetic),
+        writers: measurement.writers.among(shape.clients),
+        warm_up: measurement.warm_up,
+        rounds: measurement.rounds,
     };
-    let mut instance = Instance::new(matches, "bench.load", shape, time(matches, "fold-deadline"))?;
+    let lifetime = measurement.key_lifetime.as_deref();
+    let mut instance =
+        Instance::new(&common.binaries, "bench.load", shape, measurement.fold_deadline, lifetime)?;
     let patience = instance.patience;
     let measured = unless_interrupted(interrupt.as_mut(), measure_instance(&plan, &mut instance)).await;
     let window = instance.stop(measured).await?;
@@ -128,7 +177,7 @@ pub(super) async fn run(matches: &ArgMatches, shape: Shape, mut interrupt: Inter
     let reference =
         unless_interrupted(interrupt, reference::measure(shape, plan.warm_up, rounds, patience)).await?;
     let cost = Cost::new(&window, &reference, rounds);
-    Ok(report(matches, &cost, &cost.failures))
+    Ok(report(common.output, &cost, &cost.failures))
 }
 
 struct Plan {

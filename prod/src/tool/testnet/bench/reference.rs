@@ -11,13 +11,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::{Arg, ArgMatches, Command};
+use clap::value_parser;
 use quinn::{ClientConfig, Endpoint, EndpointConfig, Incoming, ServerConfig, TokioRuntime, TransportConfig};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::fold::Fold;
+use zipnet_core::layout::params::VECTOR_BYTES_MAX;
 use zipnet_process::terminal;
 use zipnet_transport::network::{bind_socket, tls};
 use zipnet_transport::system::random;
@@ -148,21 +149,20 @@ impl Client {
     }
 }
 
-pub(super) fn command() -> Command {
-    let number = |name, most: u32| {
-        Arg::new(name).required(true).value_parser(clap::value_parser!(u32).range(1..=most.into()))
-    };
-    Command::new(COMMAND)
-        .about("Run the reference server for bench load")
-        .hide(true)
-        .arg(number("clients", u16::MAX.into()))
-        .arg(number("vector-bytes", zipnet_core::layout::params::VECTOR_BYTES_MAX))
+/// Run the reference server for bench load.
+#[derive(clap::Args)]
+#[command(hide = true)]
+pub(crate) struct Arguments {
+    #[arg(value_parser = value_parser!(u16).range(1..))]
+    clients: u16,
+    #[arg(value_parser = value_parser!(u32).range(1..=i64::from(VECTOR_BYTES_MAX)))]
+    vector_bytes: u32,
 }
 
 /// Runs the server, and prints its address.
-pub(super) async fn serve(matches: &ArgMatches) -> Outcome {
-    let number = |name| *matches.get_one::<u32>(name).expect("it is required") as usize;
-    let (clients, vector_bytes) = (number("clients"), number("vector-bytes"));
+pub(super) async fn serve(arguments: &Arguments) -> Outcome {
+    let clients = usize::from(arguments.clients);
+    let vector_bytes = arguments.vector_bytes as usize;
     let failed = "the bare quinn server failed";
     let mut config = ServerConfig::with_crypto(Arc::new(tls::server(&identity())));
     config.transport_config(transport());

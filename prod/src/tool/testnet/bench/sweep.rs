@@ -1,45 +1,62 @@
 //! `zipnet bench sweep`: repeats `zipnet bench load` with other numbers of clients, servers and slots, and charts the
 //! cost.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::Stdio;
 
-use clap::{ArgMatches, Command};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_link::config::parameter_settings;
-use zipnet_process::flags;
 use zipnet_reports::chart::{self, Axis, Chart, Curve, Point};
 
 use super::cost::{AGGREGATOR, BARE_QUINN, Cost};
-use super::{Interrupt, Shape, count_option, load, print, unless_interrupted};
+use super::load::Measurement;
+use super::{Common, Interrupt, Shape, count, print, unless_interrupted};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
-use crate::tool::testnet::processes::bin_dir;
 
-pub(super) fn command() -> Command {
-    let list = |name, least, default, help| {
-        count_option(name, least, default, help).value_name("N,...").value_delimiter(',')
-    };
-    Command::new("sweep")
-        .hide(true)
-        .about(
-            "Repeat zipnet bench load, varying the numbers of clients, servers and slots one at a time, and \
-             plot the CPU time per client and round",
-        )
-        .arg(
-            flags::option("out", "FILE")
-                .required(true)
-                .value_parser(clap::value_parser!(PathBuf))
-                .help("The SVG file to write"),
-        )
-        .arg(list("client-counts", 2, "250,500,1000,2000", "The numbers of clients to measure"))
-        .arg(list("server-counts", 1, "3,5,7", "The numbers of servers to measure"))
-        .arg(list("slot-counts", 1, "16,64,256", "The numbers of slots to measure"))
-        .args(load::arguments())
+/// Repeat zipnet bench load, varying the numbers of clients, servers and slots one at a time, and plot the CPU time
+/// per client and round.
+#[derive(clap::Args)]
+#[command(hide = true)]
+pub(crate) struct Arguments {
+    /// The SVG file to write.
+    #[arg(long, value_name = "FILE")]
+    out: PathBuf,
+    /// The numbers of clients to measure.
+    #[arg(
+        long,
+        value_name = "N,...",
+        default_value = "250,500,1000,2000",
+        value_delimiter = ',',
+        value_parser = count(2)
+    )]
+    client_counts: Vec<usize>,
+    /// The numbers of servers to measure.
+    #[arg(
+        long,
+        value_name = "N,...",
+        default_value = "3,5,7",
+        value_delimiter = ',',
+        value_parser = count(1)
+    )]
+    server_counts: Vec<usize>,
+    /// The numbers of slots to measure.
+    #[arg(
+        long,
+        value_name = "N,...",
+        default_value = "16,64,256",
+        value_delimiter = ',',
+        value_parser = count(1)
+    )]
+    slot_counts: Vec<usize>,
+    #[command(flatten)]
+    measurement: Measurement,
+    #[command(flatten)]
+    common: Common,
 }
 
 /// The shapes of one chart.
@@ -53,16 +70,20 @@ struct Series {
 }
 
 /// Prints each result as `load` does. The file is rewritten after each, so an error loses no earlier point.
-pub(super) async fn run(matches: &ArgMatches, base: Shape, mut interrupt: Interrupt<'_>) -> Outcome {
-    let out = matches.get_one::<PathBuf>("out").expect("it is required");
-    let all = series(matches, base)?;
+pub(super) async fn run(
+    arguments: &Arguments,
+    environment: &BTreeMap<String, String>,
+    mut interrupt: Interrupt<'_>,
+) -> Outcome {
+    let out = &arguments.out;
+    let all = series(arguments, arguments.measurement.shape(&arguments.common, environment)?)?;
     let (mut measured, mut code) = (Vec::<(Shape, Cost)>::new(), 0);
     for shape in all.iter().flat_map(|series| &series.shapes) {
         if measured.iter().any(|(known, _)| known == shape) {
             continue;
         }
-        let cost = measure(matches, shape, interrupt.as_mut()).await?;
-        print(matches, &cost);
+        let cost = measure(arguments, shape, interrupt.as_mut()).await?;
+        print(arguments.common.output, &cost);
         code |= u8::from(!cost.failures.is_empty());
         measured.push((*shape, cost));
         let charts = all.each_ref().map(|series| series.chart(&measured));
@@ -74,16 +95,13 @@ pub(super) async fn run(matches: &ArgMatches, base: Shape, mut interrupt: Interr
 
 /// Runs `zipnet bench load` in a fresh process. Each client's endpoint allocates a zeroed 3 MB receive buffer and
 /// touches little of it, but an allocator that reuses the memory of an earlier measurement would write all of it.
-async fn measure(matches: &ArgMatches, shape: &Shape, interrupt: Interrupt<'_>) -> Result<Cost, CliError> {
+async fn measure(arguments: &Arguments, shape: &Shape, interrupt: Interrupt<'_>) -> Result<Cost, CliError> {
     let failed = "failed to run a measurement";
     let mut command = tokio::process::Command::new(std::env::current_exe().context(failed)?);
     command.args(["bench", "load", "--format", "json"]).envs(parameter_settings(&shape.params));
-    command.args(["--clients", &shape.clients.to_string(), "--servers", &shape.servers.to_string()]);
-    for option in load::arguments().into_iter().chain([bin_dir()]) {
-        let name = option.get_id().as_str();
-        if let Some(values) = matches.get_raw(name).filter(|_| !["clients", "servers"].contains(&name)) {
-            command.arg(format!("--{name}")).args(values);
-        }
+    command.args(arguments.measurement.flags(shape));
+    if let Some(folder) = &arguments.common.binaries.bin_dir {
+        command.arg("--bin-dir").arg(folder);
     }
     let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context(failed)?;
     let (mut output, mut json) = (child.stdout.take().expect("it is piped"), String::new());
@@ -98,17 +116,14 @@ async fn measure(matches: &ArgMatches, shape: &Shape, interrupt: Interrupt<'_>) 
     serde_json::from_str(&json).map_err(|_| format!("a measurement ended without a result ({status})").into())
 }
 
-fn series(matches: &ArgMatches, base: Shape) -> Result<[Series; 3], CliError> {
+fn series(arguments: &Arguments, base: Shape) -> Result<[Series; 3], CliError> {
     let Shape { clients, servers, params, .. } = base;
     if params.code().is_some() {
         bail!("a sweep varies the number of slots, so it requires --layout slots");
     }
-    let counts = |name| {
-        let counts = matches.get_many::<u16>(name).expect("it has a default").copied();
-        BTreeSet::from_iter(counts).into_iter()
-    };
-    let with_slots = |slots: u16| {
-        let params = RoundParams::new(slots.into(), params.slot_bytes() as u32, params.tag_len() as u32);
+    let counts = |given: &[usize]| BTreeSet::from_iter(given.iter().copied()).into_iter();
+    let with_slots = |slots: usize| {
+        let params = RoundParams::new(slots as u32, params.slot_bytes() as u32, params.tag_len() as u32);
         params.map(|params| Shape { params, ..base }).failed_to()
     };
     let kib = vector_kib(&base);
@@ -117,19 +132,19 @@ fn series(matches: &ArgMatches, base: Shape) -> Result<[Series; 3], CliError> {
             label: "clients",
             x: |shape| shape.clients as f64,
             title: format!("Cost by clients, with {servers} servers and {kib} KiB vectors"),
-            shapes: counts("client-counts").map(|count| Shape { clients: count.into(), ..base }).collect(),
+            shapes: counts(&arguments.client_counts).map(|count| Shape { clients: count, ..base }).collect(),
         },
         Series {
             label: "servers",
             x: |shape| shape.servers as f64,
             title: format!("Cost by servers, with {clients} clients and {kib} KiB vectors"),
-            shapes: counts("server-counts").map(|count| Shape { servers: count.into(), ..base }).collect(),
+            shapes: counts(&arguments.server_counts).map(|count| Shape { servers: count, ..base }).collect(),
         },
         Series {
             label: "vector size, in KiB",
             x: vector_kib,
             title: format!("Cost by vector size, with {clients} clients and {servers} servers"),
-            shapes: counts("slot-counts").map(with_slots).collect::<Result<_, _>>()?,
+            shapes: counts(&arguments.slot_counts).map(with_slots).collect::<Result<_, _>>()?,
         },
     ])
 }
