@@ -46,6 +46,8 @@ const CONTRADICTIONS_MAX: u32 = 5;
 pub(crate) struct Manners {
     /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
+    /// The nodes that have replayed or forged messages, under any identity.
+    replayers: BTreeSet<usize>,
     /// The logs that were started. In a simulation these are all.
     logs: LiteSet<LogId>,
     /// The last fault, start or exit of any node.
@@ -129,9 +131,16 @@ impl Property for Manners {
         if let Seen::Step(_) = seen {
             return Ok(());
         }
+        let mut replays = matches!(seen, Seen::Fault(Fault::Replays));
+        if replays {
+            self.replayers.insert(subject.node);
+        } else if seen.begins() {
+            // The fault stays with a node that gets a new identity.
+            replays = self.replayers.contains(&subject.node) && !cluster.is_untampered(subject.node);
+        }
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // The mark is permanent, because messages may still be in flight after the node turns honest again.
-        known.1 |= subject.is_byzantine || matches!(seen, Seen::Fault(Fault::Replays));
+        known.1 |= subject.is_byzantine || replays;
         self.handshakes.see(subject, seen);
         if seen.is_fault_change() || matches!(seen, Seen::Started(_) | Seen::Exited { .. } | Seen::Killed) {
             self.disturbed_at = now;

@@ -14,7 +14,7 @@ use crate::tdx::input::read_manifest;
 
 /// Check that a manifest is signed by the given release key, and admits at least one image now or at a given time.
 #[derive(clap::Args)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// Manifest file.
     #[arg(value_name = "FILE")]
     manifest: PathBuf,

@@ -10,7 +10,7 @@ use crate::files;
 
 /// Create a release key: write the private key to a file and print the public key.
 #[derive(clap::Args)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// File for the private key; it must not exist yet.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,

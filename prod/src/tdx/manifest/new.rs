@@ -23,7 +23,7 @@ type Labelled = Vec<(String, Measurement)>;
 
 /// Print an unsigned manifest, ready to edit and sign.
 #[derive(clap::Args)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// Start from this manifest and increment its number.
     #[arg(long, value_name = "FILE")]
     from: Option<PathBuf>,

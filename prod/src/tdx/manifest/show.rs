@@ -14,7 +14,7 @@ use crate::tdx::text::line;
 
 /// Show what a manifest admits now or at a given time, and which key, if any, has signed it.
 #[derive(clap::Args)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// Manifest file.
     #[arg(value_name = "FILE")]
     manifest: PathBuf,

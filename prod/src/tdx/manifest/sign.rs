@@ -12,7 +12,7 @@ use crate::tdx::input::{read_manifest, read_text};
 
 /// Sign a manifest and print it.
 #[derive(clap::Args)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     /// Manifest file.
     #[arg(value_name = "FILE")]
     manifest: PathBuf,

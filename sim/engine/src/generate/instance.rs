@@ -27,6 +27,8 @@ impl fmt::Display for Node {
 pub(super) enum Kind {
     Any,
     Server,
+    /// A server that the instance began with, so that even a client with old statements pins it.
+    Founder,
     /// One that is no relay.
     Aggregator,
     Relay,
@@ -106,6 +108,7 @@ impl Instance {
         match kind {
             Kind::Any => true,
             Kind::Server => role == Role::Server,
+            Kind::Founder => role == Role::Server && self.topology.starts(role, number),
             Kind::Aggregator => role == Role::Aggregator && !self.is(node, Kind::Relay),
             Kind::Relay => self.topology.is_relay(role, number),
             Kind::Client => role == Role::Client && !self.is(node, Kind::Reader),

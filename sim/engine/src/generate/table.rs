@@ -6,7 +6,7 @@ use zipnet_sim_world::random::Random;
 
 use super::instance::Given::{Byzantine, Descriptor, Relays, Standby, Tampering};
 use super::instance::Kind::{
-    Aggregator, Any, Archive, Client, Guest, Member, Reader, Relay, Resuming, Server,
+    Aggregator, Any, Archive, Client, Founder, Guest, Member, Reader, Relay, Resuming, Server,
 };
 use super::row::Hold::{Once, Part, Process, Shared};
 use super::row::{Begin, Needs, Row};
@@ -162,7 +162,7 @@ pub(super) const ROWS: &[Row] = &[
     lie("dishonest-hello", &[Server], "lie = { node = $node, deviation = 'forge-group-proof' }; RESTART"),
     lie("extremes", &[Server, Aggregator, Client], "lie = { node = $node, deviation = 'sign-extremes' }; RESTART"),
     // A key stays leaked, so a second time could leave no honest server.
-    Row::does("forged-records", &[Server],
+    Row::does("forged-records", &[Founder],
         "lie = { node = $other_servers, deviation = 'leak-identity-key' };
          lie = { node = $aggregators, deviation = 'forge-next-records' }; wait = { for = '<3..15>s' };
          lie = { node = $aggregators, deviation = 'honest' }; lie = { node = $other_servers, deviation = 'honest' }")
