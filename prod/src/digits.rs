@@ -1,8 +1,8 @@
-//! Parsers for the ids, keys and fingerprints that users paste into a command line.
+//! Parsers for the ids, keys, fingerprints and rounds that users paste into a command line.
 
 use std::str::FromStr;
 
-use zipnet_core::types::id::PeerId;
+use zipnet_core::types::id::{PeerId, Round};
 use zipnet_facts::pasted;
 use zipnet_link::config::parse_peer;
 
@@ -14,4 +14,9 @@ pub(crate) fn id(text: &str) -> Result<PeerId, &'static str> {
 /// Any other value in hexadecimal digits. The prefix of an id is a `String`.
 pub(crate) fn parse<T: FromStr>(text: &str) -> Result<T, T::Err> {
     pasted::digits(text).parse()
+}
+
+pub(crate) fn round(text: &str) -> Result<Round, &'static str> {
+    let number = text.strip_prefix('r').unwrap_or(text);
+    number.parse().map(Round).map_err(|_| "expected a round like r7")
 }

@@ -11,8 +11,9 @@
 //! - `testnet`: a whole instance on this machine
 //! - `audit` and `compat` stand alone
 //!
-//! The commands share `node`, which finds and queries a running node, and `invisible`, `parameters`, `secret`,
-//! `shell`, `signals` and `table`. `help` lists them by task, and `examples` shows how to use the common ones.
+//! No two of them import each other in a circle. They share `node`, which finds and queries a running node,
+//! `memberships`, which finds a user's member folders, `writes`, which changes many files with one commit point, and
+//! the small modules that are left. `help` lists them by task, and `examples` shows how to use the common ones.
 
 use std::collections::BTreeMap;
 use std::process;
@@ -32,14 +33,17 @@ mod control;
 mod deployment;
 mod descriptor;
 mod examples;
+mod file_names;
 mod folder_version;
 mod help;
 mod inspect;
 mod invisible;
 mod join;
 
+mod memberships;
 mod node;
 mod parameters;
+mod progress;
 mod proxy;
 mod records;
 mod secret;
@@ -48,6 +52,8 @@ mod signals;
 mod state;
 mod table;
 mod testnet;
+mod words;
+mod writes;
 
 const HELP_WIDTH_MAX: usize = 110;
 

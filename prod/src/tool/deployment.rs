@@ -14,4 +14,3 @@ mod layers;
 pub(super) mod rules;
 
 pub(super) use self::commands::{Command, init, run};
-pub(super) use self::files::folder::lock_folder_of;

@@ -27,11 +27,13 @@ use zipnet_process::terminal;
 
 pub(super) use self::create::with_defaults;
 pub(super) use self::sign::last_statement_path;
+use super::file_names;
+use super::writes::Files;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
-pub(super) const FILE: &str = "descriptor.json";
+pub(super) const FILE: &str = file_names::DESCRIPTOR;
 
 /// Create and check instance descriptors, and sign and publish operator statements.
 #[derive(clap::Subcommand)]
@@ -61,6 +63,12 @@ pub(super) async fn run(command: &Command, environment: &BTreeMap<String, String
 pub(super) fn operators(path: &Path) -> Result<Operators, CliError> {
     let descriptor = read(path, Descriptor::parse)?;
     show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
+}
+
+/// Keeps `zipnet deployment` from changing a descriptor, if it is in a deployment folder, until the result is dropped.
+fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + use<>>, CliError> {
+    let folder = descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    folder.join(file_names::DESCRIPTION).exists().then(|| Files::lock(folder)).transpose()
 }
 
 /// A file of either kind.

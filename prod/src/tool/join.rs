@@ -2,21 +2,19 @@
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
-//! `location` finds the member's `folder`, or `resume` does without a descriptor, and repeats the `options` in its
-//! advice. `consent` guards the descriptor in it. `memberships` lists the folders in the user's `state_roots`, and
-//! `upgrade` converts those of earlier releases. `settings` and `proxy` configure the client, and `service` installs
-//! the command for systemd.
+//! `resume` finds the member's `folder` without a descriptor, and repeats the `options` in its advice. `consent` guards
+//! the descriptor in it, and `upgrade` converts the folders of earlier releases. `settings` and `proxy` configure the
+//! client, and `service` installs the command for systemd.
 
 mod board;
 mod consent;
 mod folder;
 mod keep;
-pub(super) mod location;
-mod memberships;
+
 mod memory;
 mod options;
 pub(super) mod page;
-mod path_list;
+
 mod period;
 mod proxy;
 mod reading;
@@ -24,7 +22,7 @@ mod resume;
 mod service;
 pub(super) mod session;
 mod settings;
-mod state_roots;
+
 mod upgrade;
 
 use std::collections::BTreeMap;
@@ -40,30 +38,24 @@ use zipnet_process::{core_dumps, flags, terminal};
 
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
-use self::location::Locations;
-use self::memberships::KnownMembership;
 use self::memory::Memory;
 use self::options::Options;
 use self::page::Page;
 use self::proxy::{MemberProxy, StoredProxyFlag};
-pub(super) use self::reading::{member_access, member_folders};
+pub(super) use self::reading::member_access;
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::deployment::rules::request::{Request, member_request};
-use super::deployment::rules::words::fill;
 use super::descriptor::show::announcement;
 use super::descriptor::verify::Fingerprint;
+use super::memberships::location::Locations;
+use super::memberships::{self, DISCARDS, KnownMembership};
 use super::shell::word;
 use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::table::Values;
-
-/// The name of the default folder, among the state folders of its instance.
-pub(super) const FOLDER: &str = "member";
-
-/// Follows all advice to restart the program, whether or not a message waits.
-pub(super) const DISCARDS: &str = "Restarting zipnet join discards any waiting messages.";
+use crate::tool::words::fill;
 
 /// Run a member's client, and serve a local web page for reading and publishing messages.
 #[derive(clap::Args)]
@@ -241,13 +233,6 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     }
 }
 
-/// Whether this is a member's folder, or that of the member's client in it.
-pub(super) fn owns(path: &Path) -> bool {
-    let is_members =
-        |path: &Path| path.join(folder::REQUEST).exists() && path.join(descriptor::FILE).exists();
-    is_members(path) || (path.ends_with("client") && path.parent().is_some_and(is_members))
-}
-
 /// Nodes refuse a name with invisible characters or surrounding spaces, so those come from pasting.
 fn instance_name(text: &str) -> Result<String, InstanceError> {
     let visible = text.replace(|c: char| pasted::is_artifact(c) && !c.is_whitespace(), "");
@@ -289,7 +274,7 @@ fn request(
          If you have lost your secret, they replace it with `rotate --pending`.\n\
          With the descriptor, and its fingerprint from an operator whom you trust, run:\n  \
          zipnet join descriptor.json --fingerprint DIGITS{option}\n",
-        word(copy.unwrap_or(&path.join(folder::REQUEST)))
+        word(copy.unwrap_or(&path.join(memberships::REQUEST)))
     ));
     Ok(0)
 }

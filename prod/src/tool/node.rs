@@ -12,7 +12,7 @@ use zipnet_process::admin;
 use zipnet_transport::addresses::instance_folder;
 
 use self::arguments::{NodeFlags, Query};
-use super::join;
+use super::memberships;
 use crate::error::{CliError, Context as _, bail};
 
 pub(super) mod arguments;
@@ -133,7 +133,7 @@ pub(super) async fn find_role(
         }
     }
     if running.is_empty() {
-        refuse_member(&parent.join(join::FOLDER)).await?;
+        refuse_member(&parent.join(memberships::FOLDER)).await?;
     }
     let what = role.map_or("node", Role::name);
     let folder = only(running, &format!("{what} of {instance} runs with its state in {}", parent.display()))?;
@@ -143,7 +143,7 @@ pub(super) async fn find_role(
 
 /// Fails for a folder of `zipnet join`, which has no admin socket even while it runs.
 async fn refuse_member(folder: &Path) -> Result<(), NotFound> {
-    if !join::owns(folder) || admin::is_answered(folder).await {
+    if !memberships::owns(folder) || admin::is_answered(folder).await {
         return Ok(());
     }
     let advice = "Use its page instead, whose address zipnet join prints when you run it again. This command needs a \

@@ -15,10 +15,10 @@ use zipnet_process::flags;
 use zipnet_transport::addresses::homes;
 use zipnet_transport::proxy::{self, COPY};
 
-use super::deployment::rules::words::fill;
-use super::join::member_folders;
+use super::memberships;
 use crate::error::CliError;
 use crate::tool::table::Table;
+use crate::tool::words::fill;
 
 /// The flag of a command that does not store its choice.
 pub(crate) struct ProxyFlag;
@@ -61,5 +61,5 @@ pub(super) fn store(choice: &ProxyChoice, folder: &Path) -> io::Result<()> {
 }
 
 fn copies() -> impl Iterator<Item = PathBuf> {
-    member_folders(&homes()).map(|folder| folder.join(COPY))
+    memberships::folders(&homes()).map(|folder| folder.join(COPY))
 }

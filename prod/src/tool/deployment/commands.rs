@@ -36,17 +36,17 @@ use zipnet_process::terminal;
 
 use self::arguments::ChangeFlags;
 use super::files::folder::{Deployment, MissingOffer};
-use super::files::writes::Files;
 use super::rules::description::file;
 use super::rules::node::Kind;
 use super::rules::plan::operators::turnover;
 use super::rules::plan::pauses::{Cause, pauses};
 use super::rules::plan::risk::{self, Consent, Refusal};
 use super::rules::plan::{Step, review};
-use super::rules::words::fill;
 use super::rules::{settings, traffic};
 use crate::error::{CliError, Outcome, bail};
 use crate::tool::descriptor::show::announcement;
+use crate::tool::words::fill;
+use crate::tool::writes::Files;
 
 /// Set up, change, check and install the nodes that a deployment.toml describes.
 #[derive(clap::Subcommand)]

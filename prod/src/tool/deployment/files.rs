@@ -1,6 +1,5 @@
 //! The files of a deployment.
 //!
-//! - `writes` changes many files with one commit point
 //! - `folder` is a deployment folder, with its `node_folder`s, `statements`, `own_key` and `member_names`
 //! - `new_node` creates a node's folder, and `install` makes a service of it
 //! - `upgrade` converts the folders of earlier releases
@@ -16,4 +15,3 @@ pub(crate) mod report;
 pub(crate) mod request;
 pub(crate) mod statements;
 pub(crate) mod upgrade;
-pub(crate) mod writes;

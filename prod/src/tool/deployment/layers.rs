@@ -1,6 +1,7 @@
 //! Tests that imports go one way, and that only the planner finds risks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -9,7 +10,7 @@ fn no_layer_uses_what_belongs_above_it() {
     for (layer, forbidden) in [
         (
             "rules",
-            "commands:: files:: crate::error clap:: flags:: terminal:: std::fs std::io std::env std::process ::now(",
+            "commands:: files:: writes:: crate::error clap:: flags:: terminal:: std::fs std::io std::env std::process ::now(",
         ),
         ("files", "commands:: clap:: flags:: Risk::"),
         ("commands", "Risk::"),
@@ -31,22 +32,43 @@ fn the_modules_of_a_layer_form_no_cycle() {
                 format!("deployment::{layer}::")
             };
             let module = path.with_extension("").iter().nth(1).unwrap().display().to_string();
-            let names = text
-                .split(&start)
-                .skip(1)
-                .flat_map(|rest| rest.split([':', ';']).next().unwrap().split(['{', ',', '}']));
-            imports
-                .entry(module.clone())
-                .or_default()
-                .extend(names.map(|name| name.trim().to_owned()).filter(|name| *name != module));
+            let names = first_names(&text, &start).filter(|name| *name != module);
+            imports.entry(module.clone()).or_default().extend(names);
         }
-        while let Some((leaf, _)) =
-            imports.iter().find(|(_, used)| used.iter().all(|name| !imports.contains_key(name)))
-        {
-            imports.remove(&leaf.clone());
-        }
-        assert!(imports.is_empty(), "{layer} has a cycle among {imports:?}");
+        assert_no_cycle(imports);
     }
+}
+
+#[test]
+fn the_commands_of_the_program_form_no_cycle() {
+    let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
+    for (path, text) in sources(Path::new("..")) {
+        let module = path.with_extension("").iter().nth(1).unwrap().display().to_string();
+        let text = if path.iter().count() == 2 { text.replace("use super::", "crate::tool::") } else { text };
+        let names = first_names(&text, "crate::tool::").filter(|name| *name != module);
+        imports.entry(module.clone()).or_default().extend(names);
+    }
+    assert!(imports["deployment"].contains("descriptor"));
+    assert_no_cycle(imports);
+}
+
+/// The modules that the paths name after this start.
+fn first_names(text: &str, start: &str) -> impl Iterator<Item = String> {
+    let lists = text.split(start).skip(1).map(|rest| rest.split([':', ';']).next().unwrap());
+    lists.flat_map(|list| list.split(['{', ',', '}'])).map(|name| name.trim().to_owned())
+}
+
+fn assert_no_cycle(mut imports: BTreeMap<String, BTreeSet<String>>) {
+    while let Some((leaf, _)) =
+        imports.iter().find(|(_, used)| used.iter().all(|name| !imports.contains_key(name)))
+    {
+        imports.remove(&leaf.clone());
+    }
+    assert!(imports.is_empty(), "there is a cycle among {imports:?}");
+}
+
+fn is_source(name: &OsStr) -> bool {
+    Path::new(name).extension().is_none_or(|extension| extension == "rs")
 }
 
 /// The files below a folder, without their tests.
@@ -55,7 +77,12 @@ fn sources(path: &Path) -> Vec<(PathBuf, String)> {
     if full.is_dir() {
         let names = fs::read_dir(full).unwrap().map(|entry| entry.unwrap().file_name());
         return names
-            .filter(|name| name != "tests.rs" && !name.to_string_lossy().starts_with("state_machine"))
+            .filter(|name| {
+                name != "tests.rs"
+                    && name != "layers.rs"
+                    && is_source(name)
+                    && !name.to_string_lossy().starts_with("state_machine")
+            })
             .flat_map(|name| sources(&path.join(name)))
             .collect();
     }

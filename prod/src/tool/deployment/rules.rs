@@ -22,4 +22,3 @@ pub(crate) mod settings;
 #[cfg(test)]
 mod state_machine;
 pub(crate) mod traffic;
-pub(crate) mod words;

@@ -18,10 +18,10 @@ use zipnet_process::terminal;
 use super::adoption::adopt;
 use super::changes::Force;
 use super::client_settings::{Carried, Switch};
-use super::{Destination, Document, changes, client_settings, read, show};
+use super::{Destination, Document, changes, client_settings, lock_folder_of, read, show};
 use crate::digits;
 use crate::error::{CliError, Outcome};
-use crate::tool::deployment::lock_folder_of;
+
 use crate::tool::parameters;
 use crate::tool::parameters::NodeDefaults;
 use crate::tool::table::Values;

@@ -16,8 +16,8 @@ use zipnet_reader::layout::parse_log;
 use self::draft::HistoryDraft;
 use super::sign::{Key, last_statement_path, read_key};
 use super::{Document, read};
+use crate::digits::round;
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::records::reader::round;
 
 /// Sign a file that tells archive readers until which round to trust former servers; works offline.
 #[derive(clap::Args)]

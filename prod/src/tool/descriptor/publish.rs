@@ -29,10 +29,10 @@ use self::history::HistoryUpdate;
 use self::term_end::SeenRecords;
 use super::adoption::{adopt, adopt_all};
 use super::sign::Key;
-use super::{changes, read, show};
+use super::{changes, lock_folder_of, read, show};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
-use crate::tool::deployment::lock_folder_of;
+
 use crate::tool::proxy::{self, ProxyFlag};
 use crate::tool::table::Values;
 

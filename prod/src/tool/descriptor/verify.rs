@@ -13,7 +13,7 @@ use super::adoption::adopt;
 use super::read;
 use super::show::{announcement, unusable};
 use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::deployment::rules::words::mismatch_advice;
+use crate::tool::words::mismatch_advice;
 
 const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for\n\
                                   its fingerprint, over another channel, and pass that with --fingerprint.\n\

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use zipnet::Round;
 use zipnet_process::{admin, terminal};
 
+use crate::digits;
 use crate::error::Outcome;
 use crate::tool::node;
 use crate::tool::node::arguments::NodeFlags;
-use crate::tool::records::reader;
 
 /// Export a recent round's record with its aggregate and partials, for auditors.
 #[derive(clap::Args)]
@@ -16,7 +16,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     node: NodeFlags,
     /// Round, such as r7; must be one of the 8 most recent that this server saw from their start.
-    #[arg(value_parser = reader::round)]
+    #[arg(value_parser = digits::round)]
     round: Round,
 }
 

@@ -12,6 +12,7 @@ use crate::error::CliError;
 use crate::tool::descriptor::comparison::differences;
 use crate::tool::descriptor::show::unusable;
 use crate::tool::descriptor::verify::check_fingerprint;
+use crate::tool::memberships;
 
 /// For a member who finds the mismatch only after joining.
 const IN_USE: &str = "You have already joined with it, and it may be forged or outdated.\n\
@@ -30,7 +31,7 @@ pub(super) fn check(
     (folder, is_own): (&Path, bool),
     expected: Option<&Digest>,
 ) -> Result<(), CliError> {
-    let has_consented = is_own && super::owns(folder) && !upgrade::is_unconfirmed(folder);
+    let has_consented = is_own && memberships::owns(folder) && !upgrade::is_unconfirmed(folder);
     if !has_consented && expected.is_none() {
         return Err(CliError::from(FIRST).with_code(ExitCode::Usage.number()));
     }

@@ -13,12 +13,10 @@ use zipnet_transport::folder::{FolderError, StateFolder};
 use super::upgrade;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor;
+use crate::tool::memberships::{CLIENT, REQUEST, SECRET, has_identity};
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::word;
 
-pub(super) const CLIENT: &str = "client";
-const SECRET: &str = "secret";
-pub(super) const REQUEST: &str = "member.request";
 /// The address of the page, with its token. It is valid only while the folder is locked.
 const PAGE: &str = "page-address";
 
@@ -129,11 +127,6 @@ impl Drop for MemberFolder {
 /// Whether the member's client has ever started with this folder.
 pub(super) fn has_run(folder: &Path) -> bool {
     folder.join(CLIENT).exists()
-}
-
-/// A folder that has lost its secret counts, so that its member is told to restore it.
-pub(super) fn has_identity(folder: &Path) -> bool {
-    [SECRET, REQUEST].iter().any(|name| folder.join(name).symlink_metadata().is_ok())
 }
 
 /// Whether the member has asked to join, and has no descriptor yet.

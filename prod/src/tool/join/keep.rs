@@ -11,8 +11,9 @@ use super::board::wording;
 use super::folder::{self, MemberFolder};
 use super::period::Period;
 use super::upgrade::{self, upgrade};
-use super::{DISCARDS, memberships, memory, say, warn};
+use super::{memory, say, warn};
 use crate::error::{CliError, Context as _, bail};
+use crate::tool::memberships::{self, DISCARDS};
 
 /// The period that a command is to store: that of its flag, or for a new membership the shortest of the others.
 ///

@@ -9,8 +9,9 @@ use zipnet_facts::variable::PROXY;
 use zipnet_link::config::ProxyChoice;
 
 use super::folder::MemberFolder;
-use super::{DISCARDS, memberships, say, warn};
+use super::{say, warn};
 use crate::error::{CliError, Context as _, bail};
+use crate::tool::memberships::{self, DISCARDS};
 use crate::tool::proxy::{self, ProxyFlag};
 use crate::tool::table::{Table, Values};
 

@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use zipnet_link::config::descriptor::Descriptor;
 
-use super::{folder, memberships};
+use super::folder;
 use crate::error::CliError;
+use crate::tool::memberships;
 
 /// A membership, as a reader uses it.
 pub(in crate::tool) struct MemberAccess {
@@ -24,15 +25,9 @@ pub(in crate::tool) fn member_access(
         folder::joined_with(path)
             .is_ok_and(|own| own.is_some_and(|own| own.fingerprint() == descriptor.fingerprint()))
     };
-    let Some(path) = member_folders(environment).find(is_joined) else {
+    let Some(path) = memberships::folders(environment).find(is_joined) else {
         return Ok(None);
     };
     let (secret, _) = folder::read_identity(&path)?;
-    Ok(Some(MemberAccess { secret, client_folder: path.join(folder::CLIENT), folder: path }))
-}
-
-pub(in crate::tool) fn member_folders(
-    environment: &BTreeMap<String, String>,
-) -> impl Iterator<Item = PathBuf> + use<> {
-    memberships::all(environment).into_iter().map(|membership| membership.folder)
+    Ok(Some(MemberAccess { secret, client_folder: path.join(memberships::CLIENT), folder: path }))
 }

@@ -8,10 +8,10 @@ use zipnet_facts::ExitCode;
 use zipnet_link::config::descriptor::Descriptor;
 
 use super::folder::is_request;
-use super::memberships::{self, KnownMembership};
 use super::options::{Options, reminder};
 use crate::error::CliError;
 use crate::tool::descriptor;
+use crate::tool::memberships::{self, KnownMembership};
 use crate::tool::shell::word;
 
 const WITH_DESCRIPTOR: &str = "zipnet join descriptor.json --fingerprint DIGITS";
@@ -46,7 +46,7 @@ fn only_membership(options: &Options, environment: &BTreeMap<String, String>) ->
     let heading = match &known[..] {
         [] => return Err(no_membership(options, environment)),
         // A folder that `zipnet join` has never used may be that of a `zipnet-client`.
-        [only] if super::owns(&only.folder) => return Ok(only.folder.clone()),
+        [only] if memberships::owns(&only.folder) => return Ok(only.folder.clone()),
         [_] => "you have not run zipnet join with a descriptor yet, or its files are gone.",
         _ => "you have several memberships. Choose one.",
     };

@@ -22,6 +22,7 @@ use zipnet_process::{flags, terminal};
 use zipnet_reader::Positions;
 use zipnet_transport::addresses::instance_folder;
 
+use crate::digits;
 use crate::error::{CliError, Outcome};
 use crate::tool::proxy::ProxyFlag;
 use crate::tool::table::{Table, Values};
@@ -74,7 +75,7 @@ pub(super) struct ReaderFlags {
     #[arg(long)]
     pub(super) stop_at_gap: bool,
     /// First round to print, such as r7; a gap after it is a failure [default: the oldest that the nodes keep]
-    #[arg(long, value_name = "ROUND", value_parser = round)]
+    #[arg(long, value_name = "ROUND", value_parser = digits::round)]
     pub(super) from: Option<Round>,
 }
 
@@ -117,11 +118,6 @@ pub(super) fn resume(config: Config, positions: &Positions) -> Config {
         .current()
         .into_iter()
         .fold(positions.iter().fold(config, Config::earlier_position), Config::resume_after)
-}
-
-pub(crate) fn round(text: &str) -> Result<Round, &'static str> {
-    let number = text.strip_prefix('r').unwrap_or(text);
-    number.parse().map(Round).map_err(|_| "expected a round like r7")
 }
 
 /// Whether a variable is set, by its flag or in the environment.

@@ -13,12 +13,12 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::folder::inheritance::inherit;
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::new_node::fresh_identity;
-use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::plan::review;
 use crate::tool::deployment::rules::request::Request;
 use crate::tool::descriptor::verify::Fingerprint;
+use crate::tool::writes::Mode;
 
 /// Add a server, client, standby aggregator, relay, reader or archive to deployment.toml, update the nodes' files,
 /// and print the remaining steps.

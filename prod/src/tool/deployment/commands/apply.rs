@@ -19,11 +19,11 @@ use crate::digits;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described};
 use crate::tool::deployment::files::own_key::OWN_KEY;
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::{particulars, receive};
 use crate::tool::descriptor::verify::Fingerprint;
+use crate::tool::writes::{Files, Mode};
 
 /// Update the nodes' files from deployment.toml, after merging another operator's copy or statement if one is
 /// given; needs no operator key.

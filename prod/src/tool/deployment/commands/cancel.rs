@@ -8,10 +8,10 @@ use super::arguments::ChangeFlags;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{DAMAGED, Deployment};
 use crate::tool::deployment::files::node_folder::APPLIED;
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::descriptor;
+use crate::tool::writes::{Files, Mode};
 
 /// Take back an operator's unpublished changes to its list of servers, by signing a newer statement with its key.
 #[derive(clap::Args)]

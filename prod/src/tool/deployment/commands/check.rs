@@ -10,11 +10,11 @@ use crate::error::Outcome;
 use crate::tool::deployment::files::folder::{Deployment, MissingOffer};
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::node_folder::read_secret;
-use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
 use crate::tool::deployment::rules::plan::{self, progress};
+use crate::tool::writes::Files;
 
 /// Show where the nodes' files differ from deployment.toml, and which steps remain; writes only to complete or undo
 /// an interrupted change.

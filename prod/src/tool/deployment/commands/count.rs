@@ -12,8 +12,8 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::short_ids;
 use crate::tool::node::page;
+use crate::tool::words::short_ids;
 
 /// Make pending members count for the participant floor of your own servers.
 #[derive(clap::Args)]

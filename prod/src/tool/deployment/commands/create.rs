@@ -10,11 +10,11 @@ use super::founding::{self, FoundingFlags};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described, read_folders};
 use crate::tool::deployment::files::member_names;
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::request::Request;
 use crate::tool::secret::fresh_secret;
+use crate::tool::writes::{Files, Mode};
 
 /// Write the deployment.toml of a new instance from the public files of zipnet deployment request.
 #[derive(clap::Args)]

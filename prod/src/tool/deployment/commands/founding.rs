@@ -18,11 +18,11 @@ use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, Rounds, period, requirements};
-use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::client_settings::Switch;
 use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters::{self, DeploymentDefaults};
 use crate::tool::table::{Table, Values};
+use crate::tool::words::fill;
 
 /// The default of `ZIPNET_FIRST_VOTERS`, and the smallest committee that survives the loss of a server.
 const SERVERS_MIN: usize = 3;

@@ -17,14 +17,14 @@ use crate::error::{CliError, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::files::statements::OFFLINE;
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node, address};
-use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::show::announcement;
 use crate::tool::descriptor::{self, last_statement_path};
 use crate::tool::secret::{fresh_secret, identity};
 use crate::tool::shell::quoted;
+use crate::tool::words::fill;
+use crate::tool::writes::{Files, Mode};
 
 const TRIAL: &str = "This machine sees every secret, so its operator can identify authors. For real use, each operator and \
      member creates its own secret with zipnet deployment request.";

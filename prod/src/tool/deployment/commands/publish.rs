@@ -11,7 +11,6 @@ use super::running;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
-use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::risk::Consent;
 use crate::tool::deployment::rules::plan::{Effect, Step, order};
@@ -19,6 +18,7 @@ use crate::tool::descriptor::publish::{Publication, publish};
 use crate::tool::descriptor::sign::Key;
 use crate::tool::proxy::ProxyFlag;
 use crate::tool::table::Values;
+use crate::tool::writes::Files;
 use crate::tool::{descriptor, proxy};
 
 /// Publish your planned statement, and remove a server that it replaces.

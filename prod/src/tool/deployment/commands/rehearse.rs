@@ -11,8 +11,8 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;
 use crate::tool::deployment::rules::rehearsal::{HEADING, Rehearsal, State};
-use crate::tool::deployment::rules::words::fill;
 use crate::tool::shell::quoted;
+use crate::tool::words::fill;
 
 /// Writes the rehearsal of a change if the flag is given, and returns the text that tells the operator how to run it.
 pub(crate) fn write(

@@ -20,15 +20,15 @@ use crate::tool::deployment::files::folder::{is_described, read_folders};
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::files::node_folder::{NodeFolder, REQUEST, SETTINGS};
 use crate::tool::deployment::files::statements::record_signed;
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::request::{Request, request_text};
-use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::sign::read_key;
 use crate::tool::descriptor::{self, last_statement_path};
-use crate::tool::join::location::{Locations, warn_of_second};
+use crate::tool::memberships::location::{Locations, warn_of_second};
 use crate::tool::secret::fresh_secret;
 use crate::tool::shell::word;
+use crate::tool::words::fill;
+use crate::tool::writes::{Files, Mode};
 
 /// Create a node's secret on this machine, and a public file that asks the operators to add the node.
 #[derive(clap::Args)]

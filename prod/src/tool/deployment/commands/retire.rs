@@ -11,10 +11,10 @@ use crate::tool::control::{leave, stop};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::machine::Machine;
 use crate::tool::deployment::files::install::site::Site;
-use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::state::wipe;
+use crate::tool::writes::Files;
 
 /// Stop a removed node for good, wipe its state, and delete its secrets.
 #[derive(clap::Args)]

@@ -13,7 +13,7 @@ use crate::tool::deployment::files::member_names::MemberNames;
 use crate::tool::deployment::rules::adopt::Listed;
 use crate::tool::deployment::rules::configuration::ids;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::names;
+use crate::tool::words::names;
 
 /// Fewer digits of a peer id could match another node after a typing mistake.
 const DIGITS_MIN: usize = 6;
@@ -184,8 +184,8 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::tool::deployment::files::writes::{Files, Mode};
     use crate::tool::deployment::rules::description::Description;
+    use crate::tool::writes::{Files, Mode};
 
     const STORED: &str = include_str!("../../../../tests/fixtures/9ac9bf62/independent/bob/deployment.toml");
     const ARCHIVE: &str = "https://archive.example/records/";

@@ -22,10 +22,10 @@ use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::agreement::{self, Change};
 use crate::tool::deployment::rules::plan::operators::turnover;
 use crate::tool::deployment::rules::plan::{Effect, Step, review};
-use crate::tool::deployment::rules::words::names;
 use crate::tool::descriptor::FILE as DESCRIPTOR;
-use crate::tool::join::DISCARDS;
+use crate::tool::memberships::DISCARDS;
 use crate::tool::shell::word;
+use crate::tool::words::names;
 
 /// A sentence, and the lines of its commands.
 type Words = (String, String);

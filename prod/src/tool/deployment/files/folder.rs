@@ -16,10 +16,9 @@ use zipnet_link::config::descriptor::Descriptor;
 
 pub(crate) use self::offers::MissingOffer;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
-use super::report::{Report, progress};
+use super::report::Report;
 use super::statements;
 use super::upgrade::{is_outdated, upgrade};
-use super::writes::Files;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::adopt;
 use crate::tool::deployment::rules::configuration::Parser;
@@ -31,6 +30,8 @@ use crate::tool::deployment::rules::plan::receive::{self, Received};
 use crate::tool::deployment::rules::plan::review::Holder;
 use crate::tool::deployment::rules::plan::risk::{self, Risk};
 use crate::tool::descriptor;
+use crate::tool::progress::progress;
+use crate::tool::writes::Files;
 
 pub(crate) const DAMAGED: &str = "delete it, so that the nodes' files are imported again";
 
@@ -250,12 +251,6 @@ pub(crate) fn read_folders(files: &Files) -> Result<Vec<NodeFolder>, CliError> {
     }
     folders.sort_by_key(|folder| (folder.kind, folder.name.len()));
     Ok(folders)
-}
-
-/// Keeps these commands from changing a descriptor, if it is in a deployment folder, until the result is dropped.
-pub(crate) fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + use<>>, CliError> {
-    let folder = descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    folder.join(file::NAME).exists().then(|| Files::lock(folder)).transpose()
 }
 
 pub(crate) fn is_described(files: &Files) -> bool {

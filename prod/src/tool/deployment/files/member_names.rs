@@ -8,8 +8,8 @@ use zipnet_link::config::{is_hidden, list_lines, parse_peer_line};
 
 use super::folder::Deployment;
 use super::node_folder::MEMBER_NAMES;
-use super::writes::{Files, Mode};
 use crate::error::CliError;
+use crate::tool::writes::{Files, Mode};
 
 /// The name of the request in every member's folder, which says nothing about its member.
 const UNNAMED: &str = "member";

@@ -5,11 +5,11 @@ use std::path::Path;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, SECRET_FILE, STATE_DIR};
 
-use super::writes::{Files, Mode};
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{ARCHIVE_OPTIONS, Kind, sockets};
 use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::writes::{Files, Mode};
 
 /// A fresh secret and its peer id.
 pub(crate) fn fresh_identity() -> (PeerId, String) {

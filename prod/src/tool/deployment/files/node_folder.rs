@@ -8,13 +8,13 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::variable::{DESCRIPTOR, INSTANCE, SECRET, SECRET_FILE};
 use zipnet_link::config::{parse_peer, secret_of_file};
 
-use super::writes::{Files, Mode};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::env_file::EnvFile;
 pub(crate) use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::local::inside;
 use crate::tool::deployment::rules::node::Kind;
+use crate::tool::writes::{Files, Mode};
 
 /// The description from which the files in the folder were last derived.
 pub(crate) const APPLIED: &str = ".applied.toml";

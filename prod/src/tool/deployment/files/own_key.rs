@@ -8,11 +8,11 @@ use zipnet_link::config::parse_peer;
 
 use super::node_folder::{REMOVED, REQUEST};
 use super::statements;
-use super::writes::Files;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::ownership::Ownership;
 use crate::tool::deployment::rules::request::Request;
+use crate::tool::writes::Files;
 
 /// The operator's public keys, one per line. The signed request is deleted with the first server's folder, and this stays.
 pub(crate) const OWN_KEY: &str = "own-key";

@@ -2,14 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::{Duration, Instant};
 
-use zipnet_process::terminal;
-
-use crate::tool::deployment::rules::words::{fill, names};
 use crate::tool::shell::quoted;
-
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+use crate::tool::words::{fill, names};
 
 #[derive(Default)]
 pub(crate) struct Report {
@@ -139,16 +134,4 @@ impl Report {
             String::new()
         }
     }
-}
-
-/// Passes on the items, and says how far it has come while that takes long.
-pub(crate) fn progress<T>(what: &str, items: impl ExactSizeIterator<Item = T>) -> impl Iterator<Item = T> {
-    let (all, mut last) = (items.len(), Instant::now());
-    items.enumerate().map(move |(done, item)| {
-        if last.elapsed() >= PROGRESS_INTERVAL {
-            terminal::to_stderr(&format!("{what}: {done} of {all}"));
-            last = Instant::now();
-        }
-        item
-    })
 }

@@ -7,12 +7,12 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_link::config::descriptor::{parse_statement, statement_text};
 use zipnet_process::terminal;
 
-use super::writes::Files;
 use crate::error::CliError;
 use crate::files;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::descriptor;
 use crate::tool::descriptor::adoption::adopt;
+use crate::tool::writes::Files;
 
 pub(super) const FOLDER: &str = "statements";
 /// Where `init` writes the operators' keys.

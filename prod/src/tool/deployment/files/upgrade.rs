@@ -9,12 +9,12 @@ use zipnet_facts::formats::DEPLOYMENT_FOLDER;
 use zipnet_facts::variable::{LISTEN, METRICS};
 
 use super::node_folder::MEMBER_NAMES;
-use super::writes::{Files, Mode};
 use crate::error::CliError;
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{port, with_metrics_port};
 use crate::tool::folder_version;
+use crate::tool::writes::{Files, Mode};
 
 /// Whether a folder needs [`upgrade`]. Fails for one of a later release.
 pub(crate) fn is_outdated(files: &Files) -> Result<bool, CliError> {

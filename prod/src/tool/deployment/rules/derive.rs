@@ -21,8 +21,8 @@ use super::error::Error;
 use super::local::inside;
 use super::node::{Kind, list_value, port, sockets};
 use super::settings::{SHARED, is_optional, weakens};
-use super::words::short_ids;
 use crate::tool::descriptor::{self, changes};
+use crate::tool::words::short_ids;
 
 /// The variables that the description sets on a kind of node, apart from lists.
 pub(crate) fn variables(kind: Kind) -> impl Iterator<Item = &'static str> {

@@ -34,8 +34,8 @@ use super::derive;
 use super::description::Description;
 use super::node::Kind;
 use super::settings::SHARED;
-use super::words::short_ids;
 use crate::tool::descriptor::changes;
+use crate::tool::words::short_ids;
 
 #[derive(Default)]
 pub(crate) struct Plan {

@@ -21,10 +21,10 @@ use super::served_history::{self, ServedHistory, includes};
 use super::term_end::SeenRecords;
 use crate::error::{CliError, Context as _};
 use crate::files;
-use crate::tool::deployment::rules::words::fill;
 use crate::tool::descriptor::history::draft::{HistoryDraft, read_if_present};
 use crate::tool::descriptor::sign::Key;
 use crate::tool::shell::word;
+use crate::tool::words::fill;
 
 /// What the publication of one statement does to its operator's history.
 pub(super) struct HistoryUpdate<'a> {

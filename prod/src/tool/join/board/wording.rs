@@ -5,8 +5,8 @@ use zipnet_link::connection::frame::Shortage;
 use zipnet_link::status::Standing;
 
 use super::Interruption;
-use crate::tool::join::DISCARDS;
 use crate::tool::join::period::Period;
+use crate::tool::memberships::DISCARDS;
 
 /// What the page says about the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,7 +12,6 @@ use zipnet_facts::variable::{
 use super::Deployment;
 use crate::error::CliError;
 use crate::tool::deployment::files::node_folder;
-use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::configuration::{Configuration, lists_of};
 use crate::tool::deployment::rules::derive;
 use crate::tool::deployment::rules::description::Description;
@@ -20,6 +19,7 @@ use crate::tool::deployment::rules::group::usual;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::settings::weakens;
+use crate::tool::writes::Mode;
 
 /// Gives a new node the settings of its relatives, with the files that they name.
 pub(crate) fn inherit(

@@ -6,9 +6,9 @@ use zipnet_link::connection::offer;
 
 use super::Deployment;
 use crate::tool::deployment::files::node_folder::SETTINGS;
-use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
+use crate::tool::writes::Mode;
 
 /// How a command reports a node that has no offer.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -8,8 +8,8 @@ use super::Deployment;
 use crate::error::CliError;
 use crate::tool::deployment::files::own_key::{OWN_KEY, read, recall, server_folders, verify};
 use crate::tool::deployment::files::statements::signed_here;
-use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::plan::ownership::Ownership;
+use crate::tool::writes::Mode;
 
 impl Deployment {
     /// Fails if the next description takes this operator's servers from its key. `--force` does not override that.

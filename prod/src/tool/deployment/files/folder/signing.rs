@@ -9,10 +9,10 @@ use zipnet_link::config::descriptor::{parse_statement, statement_text};
 use super::Deployment;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::files::statements::{FOLDER, OFFLINE, files_in, received_name};
-use crate::tool::deployment::files::writes::Mode;
 use crate::tool::deployment::rules::plan::review;
 use crate::tool::descriptor::sign::{Key, changes, read_key};
 use crate::tool::descriptor::{self, last_statement_path};
+use crate::tool::writes::Mode;
 
 impl Deployment {
     /// The keys of `--key` or of `offline/` whose planned statement `fits`, beginning with the operator that has the fewest

@@ -9,8 +9,7 @@ use zipnet_link::config::descriptor::Descriptor;
 use super::{Deployment, inheritance};
 use crate::error::{CliError, Context as _};
 use crate::tool::deployment::files::node_folder::APPLIED;
-use crate::tool::deployment::files::report::{Report, progress};
-use crate::tool::deployment::files::writes::Mode;
+use crate::tool::deployment::files::report::Report;
 use crate::tool::deployment::files::{statements, upgrade};
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::derive::Derivation;
@@ -21,8 +20,10 @@ use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::operators::turnover;
 use crate::tool::deployment::rules::plan::risk::{self, Risk};
 use crate::tool::deployment::rules::plan::{Difference, Effect, Plan, Step, nodes};
-use crate::tool::deployment::rules::words::short_ids;
 use crate::tool::descriptor;
+use crate::tool::progress::progress;
+use crate::tool::words::short_ids;
+use crate::tool::writes::Mode;
 
 /// What git ignores in a folder that is shared whole.
 const PRIVATE: &[&str] =

@@ -11,12 +11,12 @@ use zipnet_link::connection::offer;
 use super::source::{self, SECRETS, Source};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::node_folder::{self, REVISION, read_settings};
-use crate::tool::deployment::files::writes::{Files, Mode};
 use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::node::{self, Kind};
 use crate::tool::deployment::rules::plan::Effect;
 use crate::tool::deployment::rules::plan::installation::{Decision, History, Installed};
+use crate::tool::writes::{Files, Mode};
 
 /// This folder holds secrets, so services cannot read it.
 const PRIVATE: &str = "zipnet";

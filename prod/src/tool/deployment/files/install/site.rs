@@ -6,8 +6,8 @@ use zipnet_facts::variable::STATE_DIR;
 
 use super::machine::Machine;
 use super::source::identity;
-use crate::tool::deployment::files::writes::Files;
 use crate::tool::deployment::rules::local::NodeFolder;
+use crate::tool::writes::Files;
 
 pub(crate) struct Site {
     /// The name of its service, unless it runs from its folder.

@@ -15,7 +15,6 @@ use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::node_folder::{
     self, APPLIED, CHANGES, REMOVED, REQUEST, REVISION, SETTINGS, named_text,
 };
-use crate::tool::deployment::files::writes::{Files, is_half_written};
 use crate::tool::deployment::files::{own_key, statements};
 use crate::tool::deployment::rules::configuration::{Configuration, Parser};
 use crate::tool::deployment::rules::description::{Description, file};
@@ -23,6 +22,7 @@ use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::local::{inside, url};
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::installation::{Beside, Candidate};
+use crate::tool::writes::{Files, is_half_written};
 
 /// The settings that name public files, each with the name that a file from outside the folder gets.
 pub(crate) const PUBLIC: [(&str, &str); 5] = [

@@ -21,7 +21,7 @@ use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::settings::SHARED;
 use crate::tool::descriptor::adoption::adopt;
 
-pub(crate) const NAME: &str = "deployment.toml";
+pub(crate) const NAME: &str = crate::tool::file_names::DESCRIPTION;
 
 const HEADING: &str = "# This file describes a zipnet deployment, and has no secret. After an edit, run\n\
                        # `zipnet deployment apply FOLDER`, which rewrites it without your comments.\n";

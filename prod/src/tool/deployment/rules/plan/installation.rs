@@ -16,7 +16,7 @@ use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::settings::{is_optional, weakens};
-use crate::tool::deployment::rules::words::short_ids;
+use crate::tool::words::short_ids;
 
 /// A first installation prints only the length of a longer list.
 const FIRST_IDS_MAX: usize = 20;

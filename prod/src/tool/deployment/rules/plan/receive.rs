@@ -9,7 +9,7 @@ use super::risk::Risk;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::{names, short_ids};
+use crate::tool::words::{names, short_ids};
 
 pub(crate) struct Received {
     pub(crate) description: Description,

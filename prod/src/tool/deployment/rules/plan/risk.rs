@@ -10,7 +10,7 @@ use zipnet_transport::http::redacted;
 use super::agreement::Change;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::words::{mismatch_advice, names, short_ids};
+use crate::tool::words::{mismatch_advice, names, short_ids};
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Risk {

@@ -18,7 +18,7 @@ use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::pauses::{Cause, Pause};
 use crate::tool::deployment::rules::plan::{Effect, Step};
-use crate::tool::deployment::rules::words::names;
+use crate::tool::words::names;
 
 pub(super) struct Procedure<'a> {
     topology: &'a Topology,

@@ -20,7 +20,7 @@ use zipnet_transport::folder::sync;
 
 use super::{Changes, Mode};
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::files::report::progress;
+use crate::tool::progress::progress;
 use crate::tool::signals;
 
 const BEGUN: &str = ".zipnet-begun";

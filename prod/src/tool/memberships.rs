@@ -1,4 +1,9 @@
-//! Lists a user's memberships in all instances.
+//! A user's memberships in all instances. `location` finds the folder of one, `state_roots` the folders that hold them,
+//! and `path_list` reads the lists of both.
+
+pub(super) mod location;
+mod path_list;
+mod state_roots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -6,9 +11,19 @@ use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
 
-use super::state_roots::StateRoots;
-use super::{FOLDER, folder, location, path_list};
-use crate::tool::descriptor;
+use self::state_roots::StateRoots;
+use super::file_names::DESCRIPTOR;
+
+/// The name of the default folder, among the state folders of its instance.
+pub(super) const FOLDER: &str = "member";
+
+/// Follows all advice to restart the program, whether or not a message waits.
+pub(super) const DISCARDS: &str = "Restarting zipnet join discards any waiting messages.";
+
+/// The state folder of the member's client.
+pub(super) const CLIENT: &str = "client";
+pub(super) const SECRET: &str = "secret";
+pub(super) const REQUEST: &str = "member.request";
 
 /// A folder in which the user has joined an instance, or has asked to. It may be on a drive that is not mounted.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +47,21 @@ pub(super) fn all(environment: &BTreeMap<String, String>) -> BTreeSet<KnownMembe
     found
 }
 
+pub(super) fn folders(environment: &BTreeMap<String, String>) -> impl Iterator<Item = PathBuf> + use<> {
+    all(environment).into_iter().map(|membership| membership.folder)
+}
+
+/// A folder that has lost its secret counts, so that its member is told to restore it.
+pub(super) fn has_identity(folder: &Path) -> bool {
+    [SECRET, REQUEST].iter().any(|name| folder.join(name).symlink_metadata().is_ok())
+}
+
+/// Whether this is a member's folder, or that of the member's client in it.
+pub(super) fn owns(path: &Path) -> bool {
+    let is_members = |path: &Path| path.join(REQUEST).exists() && path.join(DESCRIPTOR).exists();
+    is_members(path) || (path.ends_with(CLIENT) && path.parent().is_some_and(is_members))
+}
+
 /// The path without symbolic links, if it exists.
 pub(super) fn resolved(path: &Path) -> PathBuf {
     path.canonicalize().unwrap_or_else(|_| path.to_owned())
@@ -50,7 +80,7 @@ fn of_instance(parent: &Path) -> Vec<KnownMembership> {
 
     // A member who has lost its secret still has the descriptor.
     let default = parent.join(FOLDER);
-    let is_used = folder::has_identity(&default) || default.join(descriptor::FILE).exists();
+    let is_used = has_identity(&default) || default.join(DESCRIPTOR).exists();
     if is_used || default.read_dir().is_err_and(|reason| !is_absent(&reason)) {
         folders.push(default);
     }

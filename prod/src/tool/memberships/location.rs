@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use zipnet_process::terminal;
 use zipnet_transport::addresses::instance_folder;
 
-use super::folder::{REQUEST, has_identity};
 use super::state_roots::StateRoots;
-use super::{FOLDER, path_list};
+use super::{FOLDER, REQUEST, has_identity, path_list};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::shell::word;
 
@@ -33,7 +32,7 @@ impl Locations {
     }
 
     /// The absolute path of the folder to use. `given` is that of `--state-dir`.
-    pub(super) fn choose(
+    pub(in crate::tool) fn choose(
         &self,
         given: Option<&PathBuf>,
         descriptor: Option<&PathBuf>,
