@@ -42,9 +42,6 @@ fn version_3_keeps_its_fingerprint_and_converts_for_older_clients() {
         let edited = zipnet(&["descriptor", "create", "--refresh", &path, "--send-delay", delay]);
         edited.assert_code(code).assert_stderr(&format!("ZIPNET_SEND_DELAY: 3 -> {delay}"));
     }
-    let older = zipnet(&["descriptor", "create", "--refresh", &path, "--client-settings", "false"]);
-    older.assert_code(0).assert_stderr("--send-delay 3").assert_stderr("ZIPNET_KEY_LIFETIME=15m");
-    assert_eq!(older.stdout, text("9ac9bf62/independent/alice/descriptor.json"));
 }
 
 #[test]

@@ -57,13 +57,13 @@ fn the_founding_requests_give_the_same_descriptor() {
     let requests = ["alice", "bob", "carol", "aggregator", "dave", "erin", "grace"];
     let requests = requests.map(|name| format!("requests/{name}.request")).join(" ");
     let flags = "--min-operators 2 --min-participants 2 --max-absent 2 --num-slots 8 --slot-bytes 64";
-    folders
-        .zipnet(&format!("deployment create founder {requests} {flags} --client-settings false --public"))
-        .assert_code(0);
-    assert_eq!(
-        json(&folders.read("founder/descriptor.json")),
-        json(&stored("outdated-server/descriptor.json"))
-    );
+    folders.zipnet(&format!("deployment create founder {requests} {flags} --public")).assert_code(0);
+    // A new descriptor also has client settings, and so a later format.
+    let mut founded = json(&folders.read("founder/descriptor.json"));
+    let mut expected = json(&stored("outdated-server/descriptor.json"));
+    expected["client_settings"] = founded["client_settings"].clone();
+    founded["format"] = expected["format"].clone();
+    assert_eq!(founded, expected);
 }
 
 #[test]

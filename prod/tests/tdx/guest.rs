@@ -88,6 +88,8 @@ fn a_guest_takes_files_and_commands_and_returns_audit_logs_and_its_exit_code() {
     let channel = host.connect(&runtime);
     host.wait_for("state/quote.bin", Some("a quote"));
     assert!(host.qemu_arguments().contains(" -smp 3 "));
+    assert!(host.qemu_arguments().contains(&format!(r#"{{"path":"{}","type":"unix"}}"#, host.text("qgs"))));
+    boot.wait_text("the guest gets no quotes while nothing is listening");
     assert_eq!(fs::read_dir(host.path("guest/files/collateral")).unwrap().count(), 40);
 
     let mut settings = server_variables("guest", &host.path("guest/node"));
@@ -169,17 +171,9 @@ fn mistakes_on_the_host_are_reported_before_the_boot() {
 }
 
 #[test]
-fn an_image_without_a_control_channel_still_gets_its_files_and_the_chosen_quote_service() {
+fn an_image_without_a_control_channel_is_refused() {
     let host = Host::new("ID=zipnet");
-    let mut boot = host.boot(&["--quote-service", &format!("unix:{}", host.text("qgs"))]);
-    let arguments = host.qemu_arguments();
-    assert!(arguments.contains(&format!("name=opt/org.zipnet/node.env,file={}", host.text("host/node.env"))));
-    assert!(
-        arguments.contains(&format!(r#"{{"path":"{}","type":"unix"}}"#, host.text("qgs"))),
-        "{arguments}"
-    );
-    boot.wait_text("this image has no control channel");
-    boot.wait_text("the guest gets no quotes while nothing is listening");
-    fs::remove_file(host.path(ARGUMENTS)).unwrap();
-    boot.assert_exits(0);
+    let mut boot = host.boot(&["--emulated"]);
+    boot.wait_text("has no control channel");
+    boot.assert_exits(65);
 }

@@ -17,12 +17,12 @@ use zipnet_transport::platform::service::Service;
 use zipnet_world::disk::Folder;
 
 use self::host_folder::HostFolder;
-use self::qemu::{QEMU, Wiring};
+use self::qemu::QEMU;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::quote_service::{self, ServiceFlag};
 
 mod host_folder;
-mod legacy;
+
 mod qemu;
 mod session;
 
@@ -69,17 +69,15 @@ pub(crate) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let image = arguments.image.join("image.efi");
-    let has_channel = has_channel(&fs::read(&image).path_context("failed to read", &image)?);
+    if !has_channel(&fs::read(&image).path_context("failed to read", &image)?) {
+        bail!("{} has no control channel: build the image again", image.display());
+    }
     let host = HostFolder::open(&arguments.host)?;
     if let Some(disk) = &arguments.state {
         check_disk(disk)?;
     }
     let state_dir = arguments.state_dir.as_ref();
-    if state_dir.is_some() && !has_channel {
-        terminal::to_stderr(
-            "warning: this image has no control channel, so zipnet commands cannot reach it: rebuild it",
-        );
-    }
+
     // These failures may go away, so their exit code lets systemd try again.
     let run = || -> Outcome {
         // `zipnet leave --wait` watches the lock.
@@ -88,14 +86,8 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
             .map_err(|reason| format!("failed to {reason}").replace("ZIPNET_STATE_DIR", "--state-dir"))?;
         let service = (!arguments.emulated).then(|| find_quote_service(arguments)).transpose()?;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.context("failed to start a runtime")?.block_on(async {
-            let machine = Machine { arguments, service };
-            if has_channel {
-                run_with_channel(&machine, host, folder.as_ref().map(Folder::path)).await
-            } else {
-                legacy::run(&machine, &host).await
-            }
-        })
+        let running = run_guest(arguments, service.as_ref(), host, folder.as_ref().map(Folder::path));
+        runtime.context("failed to start a runtime")?.block_on(running)
     };
     run().exit_code(ExitCode::Failed.number())
 }
@@ -130,24 +122,16 @@ fn find_quote_service(arguments: &Arguments) -> Result<Service, CliError> {
     Ok(chosen.clone())
 }
 
-/// A virtual machine to start.
-struct Machine<'a> {
-    arguments: &'a Arguments,
-    /// `None` for an emulated machine.
-    service: Option<Service>,
-}
-
-impl Machine<'_> {
-    fn start(&self, wiring: &Wiring<'_>) -> Result<Child, CliError> {
-        Process::new(QEMU)
-            .args(qemu::arguments(self.arguments, self.service.as_ref(), wiring))
-            .stdin(Stdio::null())
-            // Ctrl-C at a terminal must reach only this process.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()
-            .with_context(|| format!("failed to run {QEMU}"))
-    }
+/// Starts QEMU, which connects to the socket. Without a quote service, the machine is emulated.
+fn start(arguments: &Arguments, service: Option<&Service>, socket: &Path) -> Result<Child, CliError> {
+    Process::new(QEMU)
+        .args(qemu::arguments(arguments, service, socket))
+        .stdin(Stdio::null())
+        // Ctrl-C at a terminal must reach only this process.
+        .process_group(0)
+        .kill_on_drop(true)
+        .spawn()
+        .with_context(|| format!("failed to run {QEMU}"))
 }
 
 /// SIGTERM and SIGINT.
@@ -166,13 +150,18 @@ impl Signals {
     }
 }
 
-async fn run_with_channel(machine: &Machine<'_>, host: HostFolder, state_dir: Option<&Path>) -> Outcome {
+async fn run_guest(
+    arguments: &Arguments,
+    service: Option<&Service>,
+    host: HostFolder,
+    state_dir: Option<&Path>,
+) -> Outcome {
     let (sockets, mut signals) = (private_folder()?, Signals::listen()?);
     let socket = sockets.path().join("control");
     let listener = UnixListener::bind(&socket)?;
-    let mut qemu = machine.start(&Wiring::Channel(&socket))?;
+    let mut qemu = start(arguments, service, &socket)?;
     terminal::to_stderr("booting the guest");
-    let within = machine.arguments.within;
+
     let connecting = async { Guest::connect(listener.accept().await?.0).await };
     let ended = async {
         let guest = tokio::select! {
@@ -180,7 +169,7 @@ async fn run_with_channel(machine: &Machine<'_>, host: HostFolder, state_dir: Op
             status = qemu.wait() => {
                 bail!("the guest ended while booting (QEMU's {})", status?);
             }
-            guest = tokio::time::timeout(within, connecting) => match guest {
+            guest = tokio::time::timeout(arguments.within, connecting) => match guest {
                 Ok(Err(reason)) if reason.kind() == io::ErrorKind::UnexpectedEof => {
                     bail!("the guest ended while booting");
                 }
@@ -188,7 +177,7 @@ async fn run_with_channel(machine: &Machine<'_>, host: HostFolder, state_dir: Op
                 Err(_) => bail!("timed out waiting for the guest to boot"),
             },
         };
-        if let Some(folder) = state_dir.filter(|_| machine.service.is_some()) {
+        if let Some(folder) = state_dir.filter(|_| service.is_some()) {
             session::save_quote(&guest, folder).await;
         }
         let code = session::run(&guest, host, state_dir, &mut signals).await?;

@@ -1,4 +1,4 @@
-//! The flags that put client settings into a descriptor, or leave them out for an older release.
+//! The flags that put client settings into a descriptor.
 
 use clap::Arg;
 use zipnet_facts::Variable;
@@ -6,25 +6,27 @@ use zipnet_facts::variable::{ROUND_PERIOD, Weakens};
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_process::flags;
 
-use crate::error::{CliError, bail};
+use crate::error::CliError;
 use crate::tool::table::{Table, Values};
 
-/// The flag that [`toggle`] reads.
+/// The flag for a descriptor that was made without client settings.
 #[derive(clap::Args)]
 pub(crate) struct Switch {
-    /// Whether the descriptor carries the settings that clients share, as a new one does. Release 0.1.2 cannot read
-    /// one that does.
-    #[arg(long, value_name = "true|false", hide_possible_values = true)]
-    client_settings: Option<bool>,
+    /// Add the settings that clients share to a descriptor from before 0.1.3, which lacks them.
+    #[arg(long, value_name = "true", value_parser = ["true"], hide_possible_values = true)]
+    client_settings: Option<String>,
 }
 
-/// Adds the recommended settings or removes all, as the flag says. Without it, they are added if `by_default`.
-pub(in crate::tool) fn toggle(descriptor: &mut Descriptor, switch: &Switch, by_default: bool) {
-    let settings = &mut descriptor.client_settings;
-    match switch.client_settings.or(by_default.then_some(true)) {
-        Some(false) => *settings = ClientSettings::default(),
-        Some(true) if settings.is_empty() => *settings = ClientSettings::recommended(),
-        Some(true) | None => {}
+impl Switch {
+    pub(in crate::tool) const fn is_set(&self) -> bool {
+        self.client_settings.is_some()
+    }
+}
+
+/// Gives the recommended settings to a descriptor that has none.
+pub(in crate::tool) fn add_missing(descriptor: &mut Descriptor) {
+    if descriptor.client_settings.is_empty() {
+        descriptor.client_settings = ClientSettings::recommended();
     }
 }
 
@@ -43,17 +45,15 @@ pub(super) fn edit(
     values: &Values<Carried>,
     is_new: bool,
 ) -> Result<(), CliError> {
-    toggle(descriptor, switch, !values.is_empty() || is_new);
+    if is_new || switch.is_set() || !values.is_empty() {
+        add_missing(descriptor);
+    }
     let period = Variable::named(ROUND_PERIOD).and_then(Variable::default);
-    if let Some(period) = period.filter(|_| is_new && !descriptor.client_settings.is_empty()) {
+    if let Some(period) = period.filter(|_| is_new) {
         descriptor.client_settings.set(ROUND_PERIOD, period)?;
     }
-    for variable in ClientSettings::carried() {
-        let Some(value) = values.get(variable.name) else { continue };
-        if descriptor.client_settings.is_empty() {
-            bail!("{} has no effect with --client-settings false", flag(variable));
-        }
-        descriptor.client_settings.set(variable.name, value)?;
+    for (variable, value) in values.iter() {
+        descriptor.client_settings.set(variable, value)?;
     }
     Ok(())
 }
@@ -72,20 +72,6 @@ pub(super) fn risks(old: &Descriptor, new: &Descriptor) -> Vec<String> {
             .then(|| format!("this weakens the instance: {}: {old} -> {new}", variable.name))
     });
     weaker.collect()
-}
-
-/// What clients must set themselves, if `new` lacks settings that `old` carries. Values that every client has by
-/// default are left out, because `zipnet join` of release 0.1.2 has no flag for the cadence.
-pub(super) fn to_pass(old: &Descriptor, new: &Descriptor) -> Option<String> {
-    let lost =
-        ClientSettings::variables().filter(|variable| new.client_settings.get(variable.name).is_none());
-    let rows = String::from_iter(lost.filter_map(|variable| {
-        let (name, value) = (variable.name, old.client_settings.get(variable.name)?);
-        let is_default = variable.default() == Some(value) && variable.policy().recommended.fixed().is_none();
-        (!is_default).then(|| format!("\n  {:<24}{name}={value}", format!("{} {value}", flag(variable))))
-    }));
-    (!rows.is_empty())
-        .then(|| format!("Every client with this descriptor must pass these flags or variables:{rows}"))
 }
 
 /// A variable's flag as the user types it, such as `--send-delay`.

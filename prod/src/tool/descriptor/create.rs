@@ -161,9 +161,7 @@ pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>)
         }
     }
     terminal::to_stderr(&show::announcement(&descriptor));
-    if let Some(advice) = old.and_then(|old| client_settings::to_pass(&old, &descriptor)) {
-        terminal::to_stderr(&advice);
-    }
+
     let warnings = [
         changes::stall(&descriptor).filter(|stall| !risks.contains(stall)),
         (descriptor.min_participants < 2).then(|| "a participant floor of 1 gives no anonymity".to_owned()),

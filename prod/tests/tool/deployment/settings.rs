@@ -8,6 +8,14 @@ fn append(folder: &Folder, nodes: &str, settings: &str) {
     }
 }
 
+/// A deployment whose descriptor leaves the clients' settings to them, as before 0.1.3.
+fn without_client_settings(clients: u32) -> Folder {
+    let folder = Folder::init(&format!("{ADDRESSES} --clients {clients}"));
+    folder.edit("deployment.toml", |text| text.replace("client_settings = { cadence = \"1\" }", ""));
+    folder.ok("deployment apply ./ --force");
+    folder
+}
+
 #[test]
 fn a_deviation_is_reported_and_not_inherited() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 3"));
@@ -35,7 +43,7 @@ fn a_deviation_is_reported_and_not_inherited() {
 
 #[test]
 fn a_new_member_gets_the_value_of_the_group() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 3 --client-settings false"));
+    let folder = without_client_settings(3);
     append(&folder, "client-2", "ZIPNET_CADENCE=2");
     append(&folder, "client-3", "ZIPNET_CADENCE=02");
     folder.ok("deployment add ./ client").assert_stdout("client-1: ZIPNET_CADENCE is unset");
@@ -46,7 +54,7 @@ fn a_new_member_gets_the_value_of_the_group() {
 
 #[test]
 fn a_single_folder_does_not_stand_for_the_group() {
-    let folder = Folder::init(&format!("{ADDRESSES} --clients 2 --client-settings false"));
+    let folder = without_client_settings(2);
     let plain = folder.settings("client-2");
     std::fs::remove_dir_all(folder.file("client-2")).unwrap();
     append(&folder, "client-1", "ZIPNET_CADENCE=7 RUST_LOG=debug");

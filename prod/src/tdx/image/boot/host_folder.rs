@@ -37,11 +37,6 @@ impl HostFolder {
         Ok(Self { path: path.to_owned(), files })
     }
 
-    /// The name and the path of each file.
-    pub(super) fn paths(&self) -> impl Iterator<Item = (&str, PathBuf)> {
-        self.files.keys().map(|name| (name.as_str(), self.path.join(name)))
-    }
-
     pub(super) async fn send_all(&self, guest: &Guest) -> Result<(), CliError> {
         for (name, content) in &self.files {
             send(guest, name, Some(content.clone())).await?;

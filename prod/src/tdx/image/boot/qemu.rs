@@ -6,20 +6,10 @@ use serde_json::json;
 use zipnet_transport::platform::service::Service;
 
 use super::Arguments;
-use super::host_folder::HostFolder;
 
 pub(super) const QEMU: &str = "qemu-system-x86_64";
 
-/// How the host talks to the guest.
-pub(super) enum Wiring<'a> {
-    /// Over the control channel. QEMU connects to this socket.
-    Channel(&'a Path),
-    /// Through fw_cfg files and QEMU's monitor.
-    Legacy { monitor: &'a Path, host: &'a HostFolder },
-}
-
-/// Without a quote service, the machine is emulated.
-pub(super) fn arguments(boot: &Arguments, service: Option<&Service>, wiring: &Wiring<'_>) -> Vec<String> {
+pub(super) fn arguments(boot: &Arguments, service: Option<&Service>, control: &Path) -> Vec<String> {
     let image = &boot.image;
 
     let mut arguments = Vec::new();
@@ -51,21 +41,9 @@ pub(super) fn arguments(boot: &Arguments, service: Option<&Service>, wiring: &Wi
         put("drive", &format!("if=none,id=state,format=raw,file={}", quoted(state)));
         put("device", "virtio-blk-pci,drive=state,serial=zipnet-state");
     }
-    match wiring {
-        Wiring::Channel(socket) => {
-            put("chardev", &format!("socket,id=control,path={}", quoted(socket)));
-            put("device", "virtio-serial-pci,max_ports=2");
-            put("device", &format!("virtserialport,chardev=control,name={}", zipnet_channel::PORT));
-        }
-        Wiring::Legacy { monitor, host } => {
-            // QEMU's default of 32 slots includes its own files.
-            put("global", &format!("fw_cfg_io.x-file-slots={}", 32 + host.paths().count()));
-            for (name, file) in host.paths() {
-                put("fw_cfg", &format!("name=opt/org.zipnet/{},file={}", quoted(name), quoted(file)));
-            }
-            put("monitor", &format!("unix:{},server=on,wait=off", quoted(monitor)));
-        }
-    }
+    put("chardev", &format!("socket,id=control,path={}", quoted(control)));
+    put("device", "virtio-serial-pci,max_ports=2");
+    put("device", &format!("virtserialport,chardev=control,name={}", zipnet_channel::PORT));
     put("serial", "stdio");
     put("display", "none");
     arguments.extend(["-nodefaults", "-no-user-config", "-no-reboot"].map(str::to_owned));
@@ -74,6 +52,6 @@ pub(super) fn arguments(boot: &Arguments, service: Option<&Service>, wiring: &Wi
 }
 
 /// QEMU ends a value at a comma, unless it is doubled.
-fn quoted(path: impl AsRef<Path>) -> String {
-    path.as_ref().to_string_lossy().replace(',', ",,")
+fn quoted(path: &Path) -> String {
+    path.to_string_lossy().replace(',', ",,")
 }

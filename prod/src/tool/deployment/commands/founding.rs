@@ -18,7 +18,7 @@ use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::settings::{SHARED, Shared};
 use crate::tool::deployment::rules::traffic::{Group, Rounds, period, requirements};
-use crate::tool::descriptor::client_settings::Switch;
+
 use crate::tool::descriptor::{self, client_settings, show};
 use crate::tool::parameters::{self, DeploymentDefaults};
 use crate::tool::table::{Table, Values};
@@ -46,8 +46,7 @@ pub(crate) struct FoundingFlags {
     /// Let anybody read, and allow archives on web servers [default: only listed members and readers]
     #[arg(long)]
     public: bool,
-    #[command(flatten)]
-    switch: Switch,
+
     #[command(flatten)]
     parameters: Values<DeploymentDefaults>,
     /// Choose the round period and the vector's size for a budget of megabytes per client and day. A smaller vector
@@ -140,7 +139,7 @@ pub(crate) fn describe(
     let mut descriptor =
         descriptor::with_defaults(statements, params, arguments.min_operators.map(u32::from), floor)?;
     descriptor.is_private = !arguments.public;
-    client_settings::toggle(&mut descriptor, &arguments.switch, true);
+    client_settings::add_missing(&mut descriptor);
     let mut description = Description { settings, ..Description::new(descriptor) };
     for node in nodes {
         match node.kind {

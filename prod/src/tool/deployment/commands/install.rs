@@ -140,7 +140,7 @@ pub(crate) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
     let compare = |folder: &NodeFolder| -> Result<Option<&str>, CliError> {
         let (source, mut machine) = (source(deployment, folder)?, Machine::read());
         let service = machine.service(&source, None)?;
-        let decision = machine.prepare(&source, &service, service.has_inline_servers())?;
+        let decision = machine.prepare(&source, &service)?;
         Ok(if decision.difference.effect != Effect::None {
             Some("this machine has other files: install it")
         } else {
@@ -176,12 +176,8 @@ fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
     source.verify_own_key()?;
     let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
     let service = machine.service(source, name)?;
-    let mut decision = machine.prepare(source, &service, false)?;
-    if let Err(refusal) = probe::ask(&machine, &service, &decision.settings) {
-        // Release 07d5a64b takes the server list only as a value.
-        decision = machine.prepare(source, &service, true)?;
-        probe::ask(&machine, &service, &decision.settings).map_err(|_| refusal)?;
-    }
+    let mut decision = machine.prepare(source, &service)?;
+    probe::ask(&machine, &service, &decision.settings)?;
     decision.compare(source.kind, &source.node, source.beside());
     if !is_forced && !decision.risks.is_empty() {
         let (risks, script) = (risk::lines(&decision.risks), word(&source.folder().join("install")));

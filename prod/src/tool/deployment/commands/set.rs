@@ -55,7 +55,9 @@ pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<
     descriptor.params = parameters::edit(&arguments.parameters, &descriptor.params)?;
     set_floors(&mut descriptor, &arguments.floors)?;
     let names_audience = set_audience(&mut descriptor, &arguments.audience);
-    client_settings::toggle(&mut descriptor, &arguments.switch, false);
+    if arguments.switch.is_set() {
+        client_settings::add_missing(&mut descriptor);
+    }
     overrides.weaker_floors = given.is_empty() && !names_audience && descriptor == next.descriptor;
     overrides
         .variables

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs};
 
-use zipnet_facts::variable::{ALLOWED_SERVERS, INSTANCE, Origin, Policy, SECRET};
+use zipnet_facts::variable::{INSTANCE, Origin, Policy, SECRET};
 use zipnet_link::connection::offer;
 
 use super::source::{self, SECRETS, Source};
@@ -38,10 +38,6 @@ pub(crate) struct Service {
 impl Service {
     pub(crate) const fn is_installed(&self) -> bool {
         self.installed.is_some()
-    }
-
-    pub(crate) fn has_inline_servers(&self) -> bool {
-        self.installed.as_ref().is_some_and(|it| !it.node.is_file(ALLOWED_SERVERS))
     }
 
     pub(crate) fn unit(&self) -> String {
@@ -171,15 +167,10 @@ impl Machine {
     }
 
     /// Makes an installation in memory, in place of any earlier one.
-    pub(crate) fn prepare(
-        &mut self,
-        source: &Source,
-        service: &Service,
-        inline_servers: bool,
-    ) -> Result<Decision, CliError> {
+    pub(crate) fn prepare(&mut self, source: &Source, service: &Service) -> Result<Decision, CliError> {
         let (public, files, mut updated_files) = (service.public(), &mut self.files, Vec::new());
         files.discard();
-        let (wanted, named) = source.for_service(&Path::new("/etc").join(&public), inline_servers)?;
+        let (wanted, named) = source.for_service(&Path::new("/etc").join(&public))?;
         for (variable, (name, copies)) in named {
             // The machine keeps these current by itself, so the folder's copies may be older.
             if !(Policy::of(variable).origin == Origin::Release

@@ -162,12 +162,8 @@ impl Source {
     }
 
     /// Its settings and files for a service whose public folder is `public`. systemd reads the settings only at a start, so
-    /// the server list becomes a file that the node reloads, unless `inline_servers` is set.
-    pub(crate) fn for_service(
-        &self,
-        public: &Path,
-        inline_servers: bool,
-    ) -> Result<(EnvFile, PublicFiles), CliError> {
+    /// the server list becomes a file that the node reloads.
+    pub(crate) fn for_service(&self, public: &Path) -> Result<(EnvFile, PublicFiles), CliError> {
         let (mut settings, mut files) = (self.node.settings.for_systemd(), PublicFiles::new());
         // The unit provides these.
         [SECRET_FILE, COMMITTEE_SECRET_FILE, STATE_DIR]
@@ -186,10 +182,6 @@ impl Source {
             let servers = self.node.entries(variable).filter(|_| variable == ALLOWED_SERVERS);
             let (name, copies) =
                 match servers.map(|all| Vec::from_iter(all.iter().map(|it| it.peer.to_string()))) {
-                    Some(ids) if inline_servers => {
-                        settings.set(variable, &ids.join(","));
-                        continue;
-                    }
                     Some(ids) if !self.node.is_file(variable) => {
                         (default.into(), vec![(default.into(), (ids.join("\n") + "\n").into())])
                     }

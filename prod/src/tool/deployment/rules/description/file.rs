@@ -179,7 +179,7 @@ impl Description {
             line if line.contains(['\'', '\x7f']) => value(&json!(line)),
             line => format!("'{line}'"),
         };
-        // Release 0.1.2 reads only format 1.
+        // The lowest version that fits, so that a stored file is written back as it was.
         let is_plain = self.pending.is_empty() && self.descriptor.client_settings.is_empty();
         let is_newest = self.descriptor.client_settings.round_period().is_some() || self.restricts_reading();
         let mut parts = vec![
