@@ -352,9 +352,10 @@ mod tests {
     use zipnet::{Message, Verdict};
     use zipnet_facts::variable::ATTESTATION;
 
-    use super::reader::{config, round, variables};
+    use super::reader::{config, variables};
     use super::style::{record, remarks};
     use super::*;
+    use crate::digits::round;
 
     fn broadcast(round: u64, said: &[&[u8]]) -> Broadcast {
         let message = |(slot, said): (usize, &&[u8])| {
