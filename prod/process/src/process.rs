@@ -151,7 +151,7 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
     if stdin && !config.is_test {
         return Next::Exit(refuse(&[ConfigError::OnlyForTests { what: "--stdin" }.to_string()]));
     }
-    let stdin = stdin.then(|| Stdin { within });
+    let stdin = stdin.then_some(Stdin { within });
     Next::Exit(match action {
         Some(Action::Keys(KeysAction::Id)) => {
             // The identity that a start would have. Its other warnings are left to `check`.
