@@ -223,7 +223,7 @@ fn a_member_confirms_what_could_single_it_out() {
     world.must(0, "set o0 --key-lifetime 2m");
     world.fails(0, &confirmed, "different fingerprint");
     world.edit("o0/deployment.toml", |text| text.replace("client_settings = { cadence = \"1\" }", ""));
-    let printed = world.must(0, "apply o0");
+    let printed = world.must(0, "apply o0 --force");
     world.fails(0, &format!("{apply} {}", consent(&printed)), "key_lifetime: 15m -> 2m");
 }
 
