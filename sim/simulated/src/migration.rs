@@ -57,6 +57,14 @@ pub(super) fn migrate(
     Ok(())
 }
 
+struct RewrittenLog {
+    /// Each command, and whether it has a vector.
+    commands: Vec<(Vec<u8>, bool)>,
+    /// Whether an aggregator was approved while a voter was retired. Format 1 still counted that voter, and so may have
+    /// needed another approval.
+    has_early_approval: bool,
+}
+
 /// `None` if no server has registered in the log yet.
 fn read_as_format_1(
     disk: &impl Disk,
@@ -69,15 +77,19 @@ fn read_as_format_1(
     let mut encoder = Encoder::new(secrets);
     let (first, snapshot) =
         edit(&open(MACHINE_FILE)?, |file| rewrite_snapshot(file, &mut state, &mut encoder))?;
-    let commands = edit(&open(LOG_FILE)?, |file| rewrite_log(file, first, &mut state, &mut encoder))?;
+    let RewrittenLog { commands, has_early_approval } =
+        edit(&open(LOG_FILE)?, |file| rewrite_log(file, first, &mut state, &mut encoder))?;
 
     let legacy = match migration::read(&|name| Ok(open(name).ok()))? {
         Contents::Legacy(legacy) => legacy,
         Contents::Empty | Contents::Current if state.servers().is_empty() => return Ok(None),
         Contents::Empty | Contents::Current => panic!("the migration does not recognize state format 1"),
     };
-    let expected = inheritance(&state);
+    let mut expected = inheritance(&state);
     let former = legacy.former(group, None);
+    if has_early_approval && let Some(inherited) = &former.inherited {
+        expected.aggregator = inherited.aggregator;
+    }
     assert!(
         former.inherited.as_ref() == Some(&expected)
             && legacy.is_retired(&me) == expected.retired.contains(&me),
@@ -159,7 +171,8 @@ fn rewrite_log(
     first: u64,
     state: &mut Committee<Strict>,
     encoder: &mut Encoder<'_>,
-) -> Result<Vec<(Vec<u8>, bool)>> {
+) -> Result<RewrittenLog> {
+    let mut has_early_approval = false;
     let (mut log, mut commands) = (file.open_table(LOG)?, Vec::new());
     for index in first.. {
         let Some(entry) = log.get(index)?.map(|row| codec::decode_entry(row.value())) else { break };
@@ -167,9 +180,12 @@ fn rewrite_log(
         match &mut entry.payload {
             Payload::Normal(Command(bytes)) => {
                 state.chain(index, bytes);
+                let before = state.aggregator().map(|bundle| bundle.peer);
                 let accepted = wire::decode_command(bytes)
                     .ok()
                     .filter(|it| state.apply(index, it, &mut Vec::new()).is_ok());
+                let is_replaced = before != state.aggregator().map(|bundle| bundle.peer);
+                has_early_approval |= is_replaced && !state.retired().is_disjoint(state.voters());
                 let has_vector = matches!(accepted, Some(SubmitAggregate(_) | SubmitPartial(_)));
                 let rewritten = accepted.and_then(|command| encoder.command(&command, state));
                 commands.extend(rewritten.clone().map(|command| (command, has_vector)));
@@ -180,5 +196,5 @@ fn rewrite_log(
         }
         log.insert(index, codec::encode_entry(&entry).as_slice())?;
     }
-    Ok(commands)
+    Ok(RewrittenLog { commands, has_early_approval })
 }

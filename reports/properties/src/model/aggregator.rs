@@ -313,7 +313,9 @@ impl Aggregator {
                     && is_granted(&mut client.shown_at, self.config.resend, turn.now);
                 let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                 // A relay may have passed on the same bundle before.
-                if !self.relays.is_used || (is_new && is_owed && !self.relays.has_served(&from)) {
+                let is_relayed = self.relays.has_served(&from)
+                    || self.relays.has_just_passed_on(&from, turn.now, self.config.resend);
+                if !self.relays.is_used || (is_new && is_owed && !is_relayed) {
                     let conditions = [
                         (fold.is_some(), "none is open"),
                         (is_owed, "it is neither registered nor awaited, or has just got it"),

@@ -1,5 +1,6 @@
 //! Models which clients an aggregator assigns to its relays, and which of their sums it folds.
 
+use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
 use litemap::LiteMap;
@@ -25,6 +26,8 @@ pub(super) struct Relays {
     clients: LiteMap<PeerId, (PeerId, Option<Bundle>)>,
     /// The clients that were behind a relay at some time in this series.
     served: BTreeSet<PeerId>,
+    /// When a relay last passed on each client's bundle.
+    passed_on_at: BTreeMap<PeerId, Time>,
     /// For each client of this series, the relay that it was behind, or `None` if it had any other path as well.
     sole: BTreeMap<PeerId, Option<PeerId>>,
 }
@@ -47,6 +50,11 @@ impl Relays {
     /// Whether the client's path in this series may be a relay.
     pub(super) fn has_served(&self, client: &PeerId) -> bool {
         self.served.contains(client)
+    }
+
+    /// Whether a relay has passed on the client's bundle so recently that the aggregator need not answer it again.
+    pub(super) fn has_just_passed_on(&self, client: &PeerId, now: Time, resend: Duration) -> bool {
+        self.passed_on_at.get(client).is_some_and(|at| now < at.after(resend))
     }
 
     pub(super) fn begin_series<'a>(&mut self, direct: impl Iterator<Item = &'a PeerId>) {
@@ -116,6 +124,7 @@ impl Aggregator {
                     let is_forged = !is_signed(&bundle);
                     need(!is_forged || turn.refusal().is_some(), "accepts a forged bundle from a relay")?;
                     relays.served.insert(peer);
+                    relays.passed_on_at.insert(peer, turn.now);
                     let sole = relays.sole.entry(peer).or_insert(Some(from));
                     sole.take_if(|relay| *relay != from);
                     let registry = self.log.fold.as_ref().and_then(|fold| fold.clients.as_ref());
