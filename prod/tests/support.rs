@@ -15,6 +15,18 @@ pub(crate) use machine::*;
 pub(crate) use processes::*;
 pub(crate) use publishing::*;
 
+/// The ways of saving a text that must not change its meaning.
+pub(crate) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
+    |text| text.replace('\n', "\r\n").into(),
+    |text| text.replace('\n', "\r").into(),
+    |text| format!("\n{}\n", text.replace('\n', "\n\n")).into(),
+    |text| text.trim_end().into(),
+    |text| text.replace('\n', " \n").into(),
+    |text| format!("\u{feff}{text}").into(),
+    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
+    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
+];
+
 /// Chooses a test's size: for `cargo test`, for the test target `slow`, or for that target with `ZIPNET_FULL_SEARCH`.
 pub(crate) fn size<T>(usual: T, slow: T, full: T) -> T {
     match (env!("CARGO_CRATE_NAME"), std::env::var_os("ZIPNET_FULL_SEARCH")) {

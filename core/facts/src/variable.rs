@@ -1,6 +1,11 @@
 //! The table of a node's settings. Configuration, flags, scenarios and the manual all take from it each variable's
 //! name, the roles that read it, its type, its default and its [`Policy`].
 
+#![expect(
+    rustdoc::bare_urls,
+    reason = "the help texts double as documentation, and show URLs as users type them"
+)]
+
 mod policy;
 mod weaker;
 

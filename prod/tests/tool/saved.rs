@@ -4,19 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use super::home::Home;
-use crate::support::binary;
-
-/// The ways of saving a text that must not change its meaning.
-pub(crate) const SAVINGS: [fn(&str) -> Vec<u8>; 8] = [
-    |text| text.replace('\n', "\r\n").into(),
-    |text| text.replace('\n', "\r").into(),
-    |text| format!("\n{}\n", text.replace('\n', "\n\n")).into(),
-    |text| text.trim_end().into(),
-    |text| text.replace('\n', " \n").into(),
-    |text| format!("\u{feff}{text}").into(),
-    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect(),
-    |text| format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_be_bytes).collect(),
-];
+use crate::support::{SAVINGS, binary};
 
 #[test]
 fn a_node_and_the_tool_read_every_saving_of_a_file_alike() {

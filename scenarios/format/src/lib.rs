@@ -12,7 +12,6 @@
 //! - [`node`]: node names and selectors.
 //! - [`params`]: the round parameters, for both layouts.
 //! - [`value`]: durations, bounded integers, and values that are drawn from the seed.
-//! - [`duration`]: how durations are written, in scenarios and on the command line.
 //! - [`env`](mod@env): the environment variables that a scenario may set.
 //! - [`tuning`]: the internal constants that a scenario may override.
 //! - [`choice`]: the random decisions of a run, for scenarios that reproduce one.

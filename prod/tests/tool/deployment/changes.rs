@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{ADDRESSES, Folder};
-use crate::tool::saved::SAVINGS;
+use crate::support::SAVINGS;
 
 /// The settings that name a node itself or other nodes.
 const OWN: [&str; 8] =
