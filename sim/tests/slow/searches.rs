@@ -193,7 +193,11 @@ fn an_observer_cannot_tell_whether_a_client_writes() {
     assert_eq!(code, 0, "{lines:?}");
     assert!(lines.iter().all(|line| line["unlinked"] == true), "{lines:?}");
     let silent = ["--seeds", "3", "--unlink", "--defect", "cover-sent"];
-    let (_, lines) = run(&[&[&*scenario("no-cover", "")], &silent[..]].concat());
+    // `participation` would find the defect first.
+    let path = scenario("no-cover", "");
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, format!("judged_by = [\"agreement\"]\n{text}")).unwrap();
+    let (_, lines) = run(&[&[&*path], &silent[..]].concat());
     for line in &lines {
         assert_eq!((verdict(line), property(line)), ("violated", "unlinkable"), "{line}");
         let shown = line["failure"]["detail"].as_str().unwrap();
