@@ -39,7 +39,6 @@ mod help;
 mod inspect;
 mod invisible;
 mod join;
-
 mod memberships;
 mod node;
 mod parameters;
@@ -123,6 +122,9 @@ pub fn main() -> process::ExitCode {
         Err(code) => return process::ExitCode::from(terminal::finish(code.number())),
     };
 
+    if let Command::Generated(generated) = &chosen {
+        return process::ExitCode::from(terminal::finish(generated.print(command()).number()));
+    }
     let runtime = match tokio::runtime::Runtime::new() {
         Ok(runtime) => runtime,
         Err(reason) => {
@@ -183,7 +185,9 @@ async fn run(chosen: &Command, environment: &BTreeMap<String, String>) -> Outcom
             print_about(output.is_json());
             Ok(0)
         }
-        Command::Generated(generated) => Ok(generated.print(command()).number()),
+        Command::Generated(_) => {
+            unreachable!("it needs no runtime and no variable, so `main` has printed it")
+        }
     }
 }
 

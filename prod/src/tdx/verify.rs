@@ -92,23 +92,23 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
     let now = arguments.at.time();
     let collateral = read_all_collateral(&arguments.collateral, now)?;
     let manifest = read_manifest(&arguments.manifest)?;
-    let verdict =
-        Policy::new(manifest, &arguments.key, arguments.floor.unwrap_or_default()).and_then(|policy| {
-            let verifier = Verifier::intel();
-            match expected(arguments) {
-                Some(expected) => {
-                    let attested = verifier.judge(&quote, &collateral, &policy, &expected, now)?;
-                    let shown = shown(attested.genuine(), attested.release(), attested.until(), now);
-                    Ok((shown, true))
-                }
-                None => {
-                    policy.check_time(now)?;
-                    let genuine = verifier.examine(&quote, &collateral, now)?;
-                    let (release, until) = policy.check(&genuine, now)?;
-                    Ok((shown(&genuine, &release.label, until, now), false))
-                }
+    let floor = arguments.floor.unwrap_or_default();
+    let verdict = Policy::new(manifest, &arguments.key, floor).and_then(|policy| {
+        let verifier = Verifier::intel();
+        match expected(arguments) {
+            Some(expected) => {
+                let attested = verifier.judge(&quote, &collateral, &policy, &expected, now)?;
+                let shown = shown(attested.genuine(), attested.release(), attested.until(), now);
+                Ok((shown, true))
             }
-        });
+            None => {
+                policy.check_time(now)?;
+                let genuine = verifier.examine(&quote, &collateral, now)?;
+                let (release, until) = policy.check(&genuine, now)?;
+                Ok((shown(&genuine, &release.label, until, now), false))
+            }
+        }
+    });
     match verdict {
         Ok((fields, is_bound)) => {
             print_accepted(arguments, &fields, is_bound);

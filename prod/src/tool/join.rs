@@ -10,11 +10,9 @@ mod board;
 mod consent;
 mod folder;
 mod keep;
-
 mod memory;
 mod options;
 pub(super) mod page;
-
 mod period;
 mod proxy;
 mod reading;
@@ -22,7 +20,6 @@ mod resume;
 mod service;
 pub(super) mod session;
 mod settings;
-
 mod upgrade;
 
 use std::collections::BTreeMap;

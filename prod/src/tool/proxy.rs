@@ -25,10 +25,10 @@ pub(crate) struct ProxyFlag;
 
 impl Table for ProxyFlag {
     fn arguments() -> impl Iterator<Item = Arg> {
-        [flags::argument(Variable::named(PROXY).expect("it is in the table")).help(
-        "Connect only through this proxy, or directly with `none` [default: that of ZIPNET_PROXY, all_proxy or the last \
-         zipnet join]",
-    )].into_iter()
+        let help = "Connect only through this proxy, or directly with `none` [default: that of ZIPNET_PROXY, \
+                    all_proxy or the last zipnet join]";
+        let variable = Variable::named(PROXY).expect("it is in the table");
+        std::iter::once(flags::argument(variable).help(help))
     }
 }
 

@@ -31,7 +31,7 @@ fn descriptors_keep_every_field_and_their_fingerprint() {
 }
 
 #[test]
-fn version_3_keeps_its_fingerprint_and_converts_for_older_clients() {
+fn version_3_keeps_its_fingerprint_and_guards_its_send_delay() {
     let path = fixture("descriptor-3.json");
     assert_contains(&shown(&path), &json(&text("descriptor-3.json")));
     assert_eq!(

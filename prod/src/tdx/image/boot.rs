@@ -22,7 +22,6 @@ use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::quote_service::{self, ServiceFlag};
 
 mod host_folder;
-
 mod qemu;
 mod session;
 
@@ -177,7 +176,9 @@ async fn run_guest(
                 Err(_) => bail!("timed out waiting for the guest to boot"),
             },
         };
-        if let Some(folder) = state_dir.filter(|_| service.is_some()) {
+        if service.is_some()
+            && let Some(folder) = state_dir
+        {
             session::save_quote(&guest, folder).await;
         }
         let code = session::run(&guest, host, state_dir, &mut signals).await?;

@@ -26,7 +26,8 @@ pub(crate) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let signed = read_manifest(&arguments.manifest)?;
-    let (manifest, now) = (signed.unproven(), arguments.at.time());
+    let manifest = signed.unproven();
+    let now = arguments.at.time();
     let signer = signed.signed_by();
     // A manifest can name a key that has not signed it.
     let holds = signer.is_some_and(|key| signed.clone().open(&key).is_ok());

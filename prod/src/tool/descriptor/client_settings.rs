@@ -48,8 +48,7 @@ pub(super) fn edit(
     if is_new || switch.is_set() || !values.is_empty() {
         add_missing(descriptor);
     }
-    let period = Variable::named(ROUND_PERIOD).and_then(Variable::default);
-    if let Some(period) = period.filter(|_| is_new) {
+    if is_new && let Some(period) = Variable::named(ROUND_PERIOD).and_then(Variable::default) {
         descriptor.client_settings.set(ROUND_PERIOD, period)?;
     }
     for (variable, value) in values.iter() {

@@ -100,7 +100,8 @@ pub(super) fn add(
     let name = next_name(deployment, kind)?;
     let paths = newcomer.requests;
     if paths.is_empty() {
-        let (identity, address) = (fresh_identity(), address(kind, newcomer.address)?);
+        let identity = fresh_identity();
+        let address = address(kind, newcomer.address)?;
         enlist(
             deployment,
             Node { name: name.clone(), replaces, ..Node::new(kind, identity.0, address.clone()) },

@@ -46,7 +46,6 @@ pub(crate) struct FoundingFlags {
     /// Let anybody read, and allow archives on web servers [default: only listed members and readers]
     #[arg(long)]
     public: bool,
-
     #[command(flatten)]
     parameters: Values<DeploymentDefaults>,
     /// Choose the round period and the vector's size for a budget of megabytes per client and day. A smaller vector

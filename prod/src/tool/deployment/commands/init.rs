@@ -86,7 +86,8 @@ fn instance(text: &str) -> Result<String, String> {
 
 /// Writes the folder, or nothing.
 pub(crate) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
-    let (folder, mut deployment) = (&arguments.folder, deployment(arguments, environment)?);
+    let folder = &arguments.folder;
+    let mut deployment = deployment(arguments, environment)?;
     let exists = || format!("{} exists, and init never overwrites: choose a new folder", folder.display());
     if folder.exists() {
         return Err(exists().into());
@@ -128,7 +129,8 @@ fn deployment(arguments: &Arguments, environment: &BTreeMap<String, String>) -> 
     }
     founding::number(&mut nodes)?;
 
-    let (mut files, instance) = (Files::new(&arguments.folder), &arguments.instance.name);
+    let mut files = Files::new(&arguments.folder);
+    let instance = &arguments.instance.name;
     let create = |(node, identity): (&Node, _)| {
         NodeFolder::create(&mut files, &node.name, instance, node.address.as_deref(), identity)
     };

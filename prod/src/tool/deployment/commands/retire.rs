@@ -45,7 +45,8 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     if applied.is_published(peer) {
         bail!("clients still wait for {name}: run zipnet deployment publish first");
     }
-    let (is_server, is_forced) = (folder.kind == Kind::Server, arguments.force);
+    let is_server = folder.kind == Kind::Server;
+    let is_forced = arguments.force;
     let has_secret = folder.file(SECRET_FILE).is_none_or(|path| files.exists(path));
     if let Some(Site { service, state }) = Site::find(&files, folder) {
         let state = Path::new(".").join(files.root()).join(state);

@@ -51,7 +51,8 @@ pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<
     let Deployment { next, overrides, report, .. } = deployment;
     let former_needs = requirements(next);
     let former_rounds = Rounds::of(next);
-    let (mut descriptor, given) = (next.descriptor.clone(), given_settings(&arguments.settings));
+    let mut descriptor = next.descriptor.clone();
+    let given = given_settings(&arguments.settings);
     descriptor.params = parameters::edit(&arguments.parameters, &descriptor.params)?;
     set_floors(&mut descriptor, &arguments.floors)?;
     let names_audience = set_audience(&mut descriptor, &arguments.audience);
@@ -59,9 +60,10 @@ pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<
         client_settings::add_missing(&mut descriptor);
     }
     overrides.weaker_floors = given.is_empty() && !names_audience && descriptor == next.descriptor;
-    overrides
-        .variables
-        .extend(given.keys().copied().chain(arguments.floors.min_participants.and(Some(MIN_PARTICIPANTS))));
+    overrides.variables.extend(given.keys().copied());
+    if arguments.floors.min_participants.is_some() {
+        overrides.variables.insert(MIN_PARTICIPANTS);
+    }
     let names_period = given.contains_key(ROUND_PERIOD);
     next.settings.extend(given);
     next.set_descriptor(descriptor)?;

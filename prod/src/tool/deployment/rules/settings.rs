@@ -18,7 +18,6 @@ use super::node::Kind;
 
 pub(crate) struct Shared {
     pub(crate) variable: &'static str,
-
     pub(crate) parse: fn(&str) -> Result<String, String>,
     pub(crate) help: &'static str,
 }
@@ -27,13 +26,11 @@ pub(crate) struct Shared {
 pub(crate) const SHARED: [Shared; 4] = [
     Shared {
         variable: MAX_ABSENT,
-
         parse: |text| text.parse::<MaxAbsent>().map(|it| it.to_string()).map_err(|reason| reason.to_string()),
         help: "Number or share of the listed clients that a round may lack",
     },
     Shared {
         variable: SEND_DELAY,
-
         parse: |text| {
             let rounds = text.parse().ok().filter(|rounds: &u32| *rounds <= SEND_DELAY_MOST);
             rounds
@@ -44,13 +41,11 @@ pub(crate) const SHARED: [Shared; 4] = [
     },
     Shared {
         variable: KEY_LIFETIME,
-
         parse: |text| duration(text, KEY_LIFETIME_MIN..=Tuning::default().rekey(), "from 2m to 24h"),
         help: "Age at which servers and clients replace a round key",
     },
     Shared {
         variable: ROUND_PERIOD,
-
         parse: |text| duration(text, Duration::from_secs(1)..=ROUND_PERIOD_MAX, "from 1s to 30s"),
         help: "Interval between rounds, on all servers",
     },
