@@ -46,7 +46,7 @@ const CONTRADICTIONS_MAX: u32 = 5;
 pub(crate) struct Manners {
     /// Each peer's name, and whether it is Byzantine or replays messages.
     peers: LiteMap<PeerId, (String, bool)>,
-    /// The nodes that have replayed or forged messages, under any identity.
+    /// The nodes that replay or forge messages. Such a fault stays with a node that gets a new identity.
     replayers: BTreeSet<usize>,
     /// The logs that were started. In a simulation these are all.
     logs: LiteSet<LogId>,
@@ -131,12 +131,12 @@ impl Property for Manners {
         if let Seen::Step(_) = seen {
             return Ok(());
         }
-        let mut replays = matches!(seen, Seen::Fault(Fault::Replays));
-        if replays {
+        if let Seen::Fault(Fault::Replays) = seen {
             self.replayers.insert(subject.node);
-        } else if seen.begins() {
-            // The fault stays with a node that gets a new identity.
-            replays = self.replayers.contains(&subject.node) && !cluster.is_untampered(subject.node);
+        }
+        let replays = self.replayers.contains(&subject.node);
+        if replays && cluster.is_untampered(subject.node) {
+            self.replayers.remove(&subject.node);
         }
         let known = self.peers.entry(subject.peer).or_insert_with(|| (subject.name.clone(), false));
         // The mark is permanent, because messages may still be in flight after the node turns honest again.

@@ -314,7 +314,7 @@ impl Aggregator {
                 let shows = turn.tells(&from, |told| matches!(told, Message::LiveFor { .. }));
                 // A relay may have passed on the same bundle before.
                 let is_relayed = self.relays.has_served(&from)
-                    || self.relays.has_just_passed_on(&from, turn.now, self.config.resend);
+                    || self.relays.has_just_passed_on(bundle, turn.now, self.config.resend);
                 if !self.relays.is_used || (is_new && is_owed && !is_relayed) {
                     let conditions = [
                         (fold.is_some(), "none is open"),

@@ -26,8 +26,8 @@ pub(super) struct Relays {
     clients: LiteMap<PeerId, (PeerId, Option<Bundle>)>,
     /// The clients that were behind a relay at some time in this series.
     served: BTreeSet<PeerId>,
-    /// When a relay last passed on each client's bundle.
-    passed_on_at: BTreeMap<PeerId, Time>,
+    /// The last bundle of each client that a relay has passed on, and when.
+    passed_on: BTreeMap<PeerId, (Bundle, Time)>,
     /// For each client of this series, the relay that it was behind, or `None` if it had any other path as well.
     sole: BTreeMap<PeerId, Option<PeerId>>,
 }
@@ -52,9 +52,9 @@ impl Relays {
         self.served.contains(client)
     }
 
-    /// Whether a relay has passed on the client's bundle so recently that the aggregator need not answer it again.
-    pub(super) fn has_just_passed_on(&self, client: &PeerId, now: Time, resend: Duration) -> bool {
-        self.passed_on_at.get(client).is_some_and(|at| now < at.after(resend))
+    /// Whether a relay has passed on this bundle so recently that the aggregator need not answer it again.
+    pub(super) fn has_just_passed_on(&self, bundle: &Bundle, now: Time, resend: Duration) -> bool {
+        self.passed_on.get(&bundle.peer).is_some_and(|(last, at)| last == bundle && now < at.after(resend))
     }
 
     pub(super) fn begin_series<'a>(&mut self, direct: impl Iterator<Item = &'a PeerId>) {
@@ -124,7 +124,7 @@ impl Aggregator {
                     let is_forged = !is_signed(&bundle);
                     need(!is_forged || turn.refusal().is_some(), "accepts a forged bundle from a relay")?;
                     relays.served.insert(peer);
-                    relays.passed_on_at.insert(peer, turn.now);
+                    relays.passed_on.insert(peer, (bundle.clone(), turn.now));
                     let sole = relays.sole.entry(peer).or_insert(Some(from));
                     sole.take_if(|relay| *relay != from);
                     let registry = self.log.fold.as_ref().and_then(|fold| fold.clients.as_ref());
