@@ -50,6 +50,8 @@ struct NodeState {
     duty: Duty,
     /// On an aggregator, the records that its history must hold. On a member, those that it has gone past without an excuse.
     owed: BTreeSet<Place>,
+    /// When the first round was finalized that its present disk has seen, or `Time::NEVER`. An empty disk names no log.
+    first_round_at: Time,
     /// How many rounds a history keeps, if records expire within the run.
     kept_rounds: Option<u64>,
     /// The records that any of a member's processes has delivered.
@@ -116,6 +118,11 @@ impl Completeness {
                     self.owe_from_servers(now, cluster);
                     self.owe_from_peers(now, cluster);
                 }
+                for (_, node) in &mut self.nodes {
+                    if cluster.is_running(node.index) {
+                        node.first_round_at = node.first_round_at.min(now);
+                    }
+                }
                 self.newest = (end.log, end.round);
                 let record = TrueRecord {
                     digest: end.record,
@@ -152,6 +159,7 @@ impl Completeness {
                 _ => {}
             },
             Seen::Fault(Fault::DiskLost) => {
+                node.first_round_at = Time::NEVER;
                 node.owed.clear();
                 node.delivered.clear();
                 node.provisional.clear();
@@ -188,6 +196,7 @@ impl Completeness {
         for (_, node) in &mut self.nodes {
             if node.peer == in_use
                 && node.duty == Duty::History
+                && now.since(node.first_round_at) >= grace::RECORD_FETCH
                 && cluster.is_healthy_for(node.index, grace::AGGREGATOR_RECOVERY, now)
             {
                 node.owed.extend(&offered);

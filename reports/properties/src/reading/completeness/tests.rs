@@ -22,6 +22,18 @@ fn a_fault_excuses_only_the_records_that_the_servers_dropped_meanwhile() {
 }
 
 #[test]
+fn a_disk_that_was_lost_in_a_stall_gets_what_the_servers_keep_once_rounds_resume() {
+    let mut run = Run::new();
+    run.rounds(10);
+    run.see("aggregator", Seen::Fault(Fault::DiskLost));
+    run.now = run.now.after(Duration::from_mins(1));
+    run.rounds(10);
+
+    assert!(run.history_may_lack("aggregator", 3), "the first new round has displaced it");
+    assert!(!run.history_may_lack("aggregator", 7));
+}
+
+#[test]
 fn a_new_standby_must_get_the_earlier_records() {
     let mut run = Run::new();
     run.rounds(20);
