@@ -203,19 +203,11 @@ impl Reader {
         Arc::clone(&self.feed)
     }
 
-    /// Whether its node has ended, although a catch-up may still be under way. It is not part of the stable API.
+    /// How many bytes have come from the aggregator's history since the start. It is not part of the stable API.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_ended(&self) -> bool {
-        self.feed.is_closed()
-    }
-
-    /// Whether a catch-up is under way, and how many bytes have come from the aggregator's history since the start. It is
-    /// not part of the stable API.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn progress(&self) -> (bool, u64) {
-        (self.feed.is_behind(), self.downloaded.load(Ordering::Relaxed))
+    pub fn downloaded_bytes(&self) -> u64 {
+        self.downloaded.load(Ordering::Relaxed)
     }
 
     /// Whether broadcasts arrive, and why not. `None` if the reader has ended, is offline, or reads through a publisher.
@@ -267,6 +259,7 @@ impl Stream for Reader {
 
 /// The published result of one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Broadcast {
     /// The log. An instance begins another one when its servers change the committee secret or the round
     /// parameters, when an upgrade changes the wire format or the state machine, or when an operator starts
@@ -297,6 +290,7 @@ pub struct Broadcast {
 
 /// An anonymous message of a broadcast.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Message {
     /// Its position in the broadcast, from 0: a random slot, or its index among the messages of a coded round.
     pub slot: u32,

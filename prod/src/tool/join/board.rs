@@ -255,12 +255,7 @@ impl Board {
     }
 
     /// `bytes` is what the reader has downloaded since its start.
-    pub(super) fn set_progress(
-        &mut self,
-        now: Moment,
-        (is_behind, bytes): (bool, u64),
-        bytes_left: Option<u64>,
-    ) {
+    pub(super) fn set_progress(&mut self, now: Moment, is_behind: bool, bytes: u64, bytes_left: Option<u64>) {
         self.conversation.tick(now, !is_behind && self.is_connected());
         self.bytes_left = bytes_left;
         let (since, [before, _]) = self.behind.unwrap_or((now.date, [bytes; 2]));

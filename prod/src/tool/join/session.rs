@@ -156,7 +156,7 @@ async fn read(mut reader: Reader, board: &SharedBoard, memory: &mut Option<Memor
         tokio::select! {
             biased;
             _ = look.tick() => {
-                board.lock().set_progress(now(), reader.progress(), feed.bytes_left());
+                board.lock().set_progress(now(), feed.is_behind(), reader.downloaded_bytes(), feed.bytes_left());
                 maintain(board, memory, false).await;
                 // A slow disk must leave time for reading.
                 look.reset();
@@ -164,12 +164,12 @@ async fn read(mut reader: Reader, board: &SharedBoard, memory: &mut Option<Memor
             preview = feed.next_to_queue() => board.lock().conversation.preview(now(), &preview),
             item = reader.next_item() => match item {
                 // A catch-up that has lost its node reports gaps that the next process can fill.
-                _ if reader.has_ended() => {}
+                _ if feed.is_closed() => {}
                 Some(item) => board.lock().take(now(), item),
                 None => break,
             },
         }
-        if reader.has_ended() {
+        if feed.is_closed() {
             break;
         }
     }

@@ -347,9 +347,10 @@ const fn lacks_pin(doubt: &Doubt) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::LazyLock;
+
     use serde_json::{Value, json};
-    use zipnet::{Checkpoint, LogId, Note, Origin, PeerId, Refused, Tree};
-    use zipnet::{Message, Verdict};
+    use zipnet::{Checkpoint, Config, LogId, Message, Note, Origin, PeerId, Refused, Tree, Verdict};
     use zipnet_facts::variable::ATTESTATION;
 
     use super::reader::{config, variables};
@@ -357,33 +358,49 @@ mod tests {
     use super::*;
     use crate::digits::round;
 
+    /// Only the library can make a broadcast, so the tests edit a stored one that has a message.
+    static STORED: LazyLock<Broadcast> = LazyLock::new(|| {
+        let config =
+            Config::from_descriptor("tests/fixtures/07d5a64b/slots/deployment/descriptor.json").unwrap();
+        let mut reader = Reader::offline(config.archive("tests/fixtures/07d5a64b/slots/archive")).unwrap();
+        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let items = std::iter::from_fn(|| runtime.block_on(reader.next()));
+        items.flatten().find(|broadcast| !broadcast.messages.is_empty()).unwrap()
+    });
+
     fn broadcast(round: u64, said: &[&[u8]]) -> Broadcast {
-        let message = |(slot, said): (usize, &&[u8])| {
-            let mut bytes = said.to_vec();
-            bytes.resize(12, 0);
-            Message { slot: u32::try_from(slot).unwrap(), bytes }
-        };
         let origin = Origin::Round { log: LogId([1; 32]), round: Round(round), record: Digest([2; 32]) };
         let checkpoint = Checkpoint { origin, tree: Tree::of(said.iter().copied()) };
-        Broadcast {
-            log: LogId([1; 32]),
-            round: Round(round),
-            digest: Digest([2; 32]),
-            previous: Digest([3; 32]),
-            confirmed: true,
-            participants: 3,
-            servers: vec![PeerId([4; 32])],
-            messages: said.iter().enumerate().map(message).collect(),
-            garbled: 1,
-            decoding: None,
-            note: Note { checkpoint, signatures: Vec::new() },
-        }
+        let mut broadcast = STORED.clone();
+        broadcast.log = LogId([1; 32]);
+        broadcast.round = Round(round);
+        broadcast.digest = Digest([2; 32]);
+        broadcast.participants = 3;
+        broadcast.messages = messages(said);
+        broadcast.messages.iter_mut().for_each(|message| message.bytes.resize(12, 0));
+        broadcast.garbled = 1;
+        broadcast.note = Note { checkpoint, signatures: Vec::new() };
+        broadcast
+    }
+
+    fn messages(said: &[&[u8]]) -> Vec<Message> {
+        let message = |(slot, said): (u32, &&[u8])| {
+            let mut message = STORED.messages[0].clone();
+            message.slot = slot;
+            message.bytes = said.to_vec();
+            message
+        };
+        (0..).zip(said).map(message).collect()
+    }
+
+    fn with(mut broadcast: Broadcast, edit: impl FnOnce(&mut Broadcast)) -> Broadcast {
+        edit(&mut broadcast);
+        broadcast
     }
 
     #[test]
     fn a_series_ended_early_only_if_its_next_confirmed_record_is_a_first_round() {
         let (full, verdict) = (broadcast(7, &[]), Verdict::Full);
-        let full = Broadcast { confirmed: true, ..full };
         for (continues, previous, confirmed, is_repeat, expected) in [
             (true, full.digest, true, false, Some(Round(7))),
             (false, full.digest, true, false, None),
@@ -393,7 +410,10 @@ mod tests {
         ] {
             let mut series = OpenSeries::default();
             assert_eq!(series.ended_early(&full, Decoding { verdict, is_repeat: false, continues }), None);
-            let next = Broadcast { previous, confirmed, ..broadcast(9, &[]) };
+            let next = with(broadcast(9, &[]), |it| {
+                it.previous = previous;
+                it.confirmed = confirmed;
+            });
             assert_eq!(
                 series.ended_early(&next, Decoding { verdict, is_repeat, continues: false }),
                 expected
@@ -450,11 +470,14 @@ mod tests {
     #[test]
     fn coded_messages_keep_their_exact_bytes_in_every_form() {
         let said: [&[u8]; 4] = [b"hello", b"hello\0", b"", b"\xff\0"];
-        let messages = (0..).zip(said).map(|(slot, said)| Message { slot, bytes: said.to_vec() }).collect();
         let padded = broadcast(7, &[b"hello", b""]);
         assert_eq!(padded.payloads(), [&b"hello"[..], b""]);
         let decoding = Decoding { verdict: Verdict::Delivered, is_repeat: true, continues: false };
-        let coded = Broadcast { messages, garbled: 0, decoding: Some(decoding), ..broadcast(7, &said) };
+        let coded = with(broadcast(7, &said), |it| {
+            it.messages = messages(&said);
+            it.garbled = 0;
+            it.decoding = Some(decoding);
+        });
         assert_eq!(Vec::from_iter(coded.proofs().unwrap().into_iter().map(|proof| proof.message)), said);
 
         assert_eq!(
@@ -481,29 +504,29 @@ mod tests {
 
     #[test]
     fn only_a_confirmed_round_with_nothing_to_report_is_skipped() {
-        let empty = |round| Broadcast { garbled: 0, ..broadcast(round, &[]) };
+        let empty = |round| with(broadcast(round, &[]), |it| it.garbled = 0);
         let coded = |verdict, is_repeat, continues| Some(Decoding { verdict, is_repeat, continues });
         assert!(!Filter::new(false).skips(&empty(1)));
         let mut filter = Filter::new(true);
         for (broadcast, decoding, is_skipped) in [
             (empty(1), None, true),
             (empty(2), coded(Verdict::Delivered, false, false), true),
-            (Broadcast { garbled: 0, ..broadcast(3, &[b""]) }, None, false),
-            (Broadcast { garbled: 1, ..empty(4) }, None, false),
+            (with(broadcast(3, &[b""]), |it| it.garbled = 0), None, false),
+            (with(empty(4), |it| it.garbled = 1), None, false),
             (empty(5), coded(Verdict::Full, false, true), false),
             (empty(6), coded(Verdict::Delivered, true, false), false),
             (empty(7), coded(Verdict::Garbled, false, false), false),
             (empty(8), coded(Verdict::Unreadable, false, false), false),
             // The confirmed records replace provisional ones that were printed, and may have been forged.
-            (Broadcast { confirmed: false, ..empty(9) }, None, false),
-            (Broadcast { confirmed: false, ..broadcast(10, &[b"forged"]) }, None, false),
-            (Broadcast { confirmed: false, ..empty(9) }, None, false),
+            (with(empty(9), |it| it.confirmed = false), None, false),
+            (with(broadcast(10, &[b"forged"]), |it| it.confirmed = false), None, false),
+            (with(empty(9), |it| it.confirmed = false), None, false),
             (empty(9), None, false),
             (empty(10), None, false),
             (empty(11), None, true),
-            (Broadcast { log: LogId([9; 32]), ..empty(1) }, None, true),
+            (with(empty(1), |it| it.log = LogId([9; 32])), None, true),
         ] {
-            let broadcast = Broadcast { decoding, ..broadcast };
+            let broadcast = with(broadcast, |it| it.decoding = decoding);
             assert_eq!(filter.skips(&broadcast), is_skipped, "{broadcast:?}");
         }
     }
@@ -511,7 +534,7 @@ mod tests {
     #[test]
     fn the_time_is_added_to_a_round_within_80_columns() {
         let at = Some(SystemTime::UNIX_EPOCH + Duration::from_millis(1_800_000_000_900));
-        let hello = Broadcast { garbled: 0, ..broadcast(7, &[b"hello"]) };
+        let hello = with(broadcast(7, &[b"hello"]), |it| it.garbled = 0);
         assert_eq!(
             Style::Human.render_at(&hello, at),
             "2027-01-15T08:00:00Z  r7  3 participants  confirmed\n    hello\n"
@@ -520,11 +543,14 @@ mod tests {
         expected["received"] = "2027-01-15T08:00:00Z".into();
         assert_eq!(Style::Json.render_at(&hello, at), format!("{expected}\n"));
 
-        let wide =
-            Broadcast { confirmed: false, participants: 250_000, garbled: 0, ..broadcast(99_000_000, &[]) };
+        let wide = with(broadcast(99_000_000, &[]), |it| {
+            it.confirmed = false;
+            it.participants = 250_000;
+            it.garbled = 0;
+        });
         let decoding = Some(Decoding { verdict: Verdict::Unreadable, is_repeat: true, continues: true });
         assert_eq!(
-            Style::Human.render_at(&Broadcast { decoding, ..wide }, at),
+            Style::Human.render_at(&with(wide, |it| it.decoding = decoding), at),
             "2027-01-15T08:00:00Z  r99000000  250000 participants  provisional\n  repeat  unreadable  continues\n"
         );
         let wrong_clock = Some(SystemTime::UNIX_EPOCH - Duration::from_secs(1));
@@ -544,7 +570,7 @@ mod tests {
         let mut tally = Tally::default();
         tally.take(&missing);
         assert_eq!((tally.code(), tally.rounds), (Ok(0), 0));
-        let provisional = Broadcast { confirmed: false, ..broadcast(7, &[]) };
+        let provisional = with(broadcast(7, &[]), |it| it.confirmed = false);
         for item in [Ok(provisional), Ok(broadcast(8, &[])), Ok(broadcast(7, &[]))] {
             tally.take(&item);
         }

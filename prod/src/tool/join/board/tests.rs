@@ -84,9 +84,9 @@ fn a_new_message_appears_during_a_catch_up_and_only_once() {
     let mut board = board();
     board.set_status(Standing::TakingPart, &[], false);
     board.receive(0, &broadcast(1, &[b"old"]));
-    board.set_progress(at(100), (true, 1_000_000), Some(4_000_000));
+    board.set_progress(at(100), true, 1_000_000, Some(4_000_000));
     board.conversation.preview(at(100), &broadcast(901, &[b"new"]));
-    board.set_progress(at(103), (true, 3_500_000), Some(4_000_000));
+    board.set_progress(at(103), true, 3_500_000, Some(4_000_000));
     let snapshot = board.snapshot(103, 0);
     assert_eq!((&snapshot["phase"], &snapshot["ahead"][0]["text"]), (&json!("catching-up"), &json!("new")));
     assert_eq!(
@@ -97,7 +97,7 @@ fn a_new_message_appears_during_a_catch_up_and_only_once() {
     board.receive(104, &broadcast(500, &[b"missed"]));
     board.receive(105, &broadcast(901, &[b"new"]));
     board.conversation.preview(at(105), &broadcast(901, &[b"new"]));
-    board.set_progress(at(105), (false, 3_500_000), Some(4_000_000));
+    board.set_progress(at(105), false, 3_500_000, Some(4_000_000));
     let snapshot = board.snapshot(105, 0);
     assert_eq!(messages(&board.conversation), ["old", "missed", "new"]);
     assert_eq!((&snapshot["phase"], &snapshot["ahead"]), (&json!("taking-part"), &json!([])));
