@@ -52,7 +52,7 @@ use super::{descriptor, signals};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::table::Values;
-use crate::tool::words::fill;
+use crate::tool::words::{fill, warn};
 
 /// Run a member's client, and serve a local web page for reading and publishing messages.
 #[derive(clap::Args)]
@@ -306,10 +306,6 @@ fn show_request(request: &Path) {
         "If the operators have not admitted you yet, send them this file under your name. It holds no secret:",
     );
     terminal::to_stdout(&format!("  {}\n\n", word(request)));
-}
-
-fn warn(paragraph: &str) {
-    terminal::to_stderr(&fill(paragraph, "warning: ", ""));
 }
 
 fn say(paragraph: &str) {

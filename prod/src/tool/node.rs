@@ -64,10 +64,8 @@ impl Target {
         match self.ask(path).await? {
             admin::Answer { status: 200, body } => Ok(body),
             admin::Answer { status: 404, body } if body.is_empty() || matches!(self, Self::Endpoint(_)) => {
-                Err(format!(
-                    "{self} has no page {path}: it is not a zipnet node, or it runs an earlier release"
-                )
-                .into())
+                Err(format!("{self} has no page {path}: it is not a zipnet node, or it runs another release")
+                    .into())
             }
             admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect::<String>().into()),
         }

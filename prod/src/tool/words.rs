@@ -2,6 +2,7 @@
 
 use textwrap::{Options, WordSplitter};
 use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_process::terminal;
 
 const COLUMNS: usize = 80;
 /// Longer lists of nodes are abbreviated.
@@ -25,6 +26,11 @@ pub(crate) fn names(all: &[String]) -> String {
         Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
         _ => all.join(", "),
     }
+}
+
+/// Prints a paragraph as a warning.
+pub(crate) fn warn(paragraph: &str) {
+    terminal::to_stderr(&fill(paragraph, "warning: ", ""));
 }
 
 pub(crate) fn fill(text: &str, first: &str, others: &str) -> String {

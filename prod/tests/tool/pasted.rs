@@ -67,13 +67,14 @@ fn an_ambiguous_setting_is_explained() {
 }
 
 #[test]
-fn days_are_stored_as_earlier_releases_read_them() {
+fn a_duration_with_spaces_is_stored_as_a_node_reads_it() {
     let home = Home::new();
     home.init("group", "acme");
-    home.run("deployment set ~/group --key-lifetime 1d --force").assert_code(0);
-    for file in ["deployment.toml", "descriptor.json", "server-1/node.env"] {
-        assert!(home.read(&format!("group/{file}")).contains("24h"), "{file}");
-    }
+    home.run("deployment set ~/group --key-lifetime 1\u{a0}day --force").assert_code(0);
+
+    assert!(home.read("group/server-1/node.env").contains("KEY_LIFETIME=1day\n"));
+    assert!(home.read("group/descriptor.json").contains("24h"));
+    assert!(home.run("deployment apply ~/group").assert_code(0).stdout.contains("Nothing needs to change"));
 }
 
 proptest! {

@@ -16,8 +16,7 @@ const POLL: Duration = Duration::from_millis(100);
 /// The warning for a client that has only just started, or returned from an absence. It does not depend on messages.
 #[must_use]
 pub fn just_joined(client: &Status) -> Option<Diagnostic> {
-    // Earlier releases count only the rounds since the start.
-    (client.rounds_in_a_row.unwrap_or(client.finalized_count) < SETTLED_ROUNDS).then(|| Diagnostic {
+    (client.rounds_in_a_row.unwrap_or(0) < SETTLED_ROUNDS).then(|| Diagnostic {
         name: "just-joined".into(),
         peers: Vec::new(),
         text: "this client has only just joined or returned: an observer can attribute a message in these rounds to it"

@@ -35,7 +35,7 @@ use zipnet_core::types::id::Digest;
 use zipnet_process::terminal;
 
 use self::arguments::ChangeFlags;
-use super::files::folder::{Deployment, MissingOffer};
+use super::files::folder::Deployment;
 use super::rules::description::file;
 use super::rules::node::Kind;
 use super::rules::plan::operators::turnover;
@@ -116,7 +116,7 @@ async fn change(command: &Change, environment: &BTreeMap<String, String>) -> Out
         deployment.note_unverified_keys(&own);
     }
     let mut steps = deployment.plan()?;
-    deployment.report_offers(MissingOffer::Change);
+    deployment.report_offers();
     steps.extend(last_step);
     let is_received = matches!(command, Change::Apply(apply) if apply.has_source());
     // No other folder takes over which members count here.

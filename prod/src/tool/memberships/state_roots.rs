@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use zipnet_process::terminal;
 use zipnet_transport::addresses::instance_folder;
 
 use super::path_list;
-use crate::tool::words::fill;
+use crate::tool::words::warn;
 
 /// This file, beside the root in the home folder, lists the other roots that have had a member.
 const LIST: &str = "zipnet-state-roots";
@@ -42,11 +41,10 @@ impl StateRoots {
             return;
         }
         if let Err(reason) = path_list::append(&list, current) {
-            let text = format!(
+            warn(&format!(
                 "failed to write {}: {reason}. Always run zipnet join with this XDG_STATE_HOME.",
                 list.display()
-            );
-            terminal::to_stderr(&fill(&text, "warning: ", ""));
+            ));
         }
     }
 

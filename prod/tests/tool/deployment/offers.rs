@@ -226,7 +226,7 @@ fn a_missing_or_outdated_offer_is_reported_until_it_is_written() {
     };
 
     fs::remove_file(world.file("o1/server/offer.toml")).unwrap();
-    assert!(world.must(0, "check o1").contains("server: offers no description"));
+    assert!(world.attempt(0, "check o1").unwrap_err().contains("server: offers this description"));
     applies_once();
 
     world.edit("o1/server/offer.toml", |text| text.replace(NAME, "another"));

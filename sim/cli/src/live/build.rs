@@ -86,10 +86,9 @@ impl Build {
     }
 }
 
-/// The variables that select these round parameters. The defaults need none, so that older binaries run with them.
+/// The variables that select these round parameters.
 pub(super) fn settings(params: RoundParams) -> BTreeMap<String, String> {
-    let settings = parameter_settings(&params).into_iter().filter(|_| params != RoundParams::DEFAULT);
-    settings.map(|(name, value)| (name.to_owned(), value)).collect()
+    parameter_settings(&params).into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 impl Binaries {

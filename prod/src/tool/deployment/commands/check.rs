@@ -7,7 +7,7 @@ use zipnet_process::terminal;
 
 use super::{install, offers, running};
 use crate::error::Outcome;
-use crate::tool::deployment::files::folder::{Deployment, MissingOffer};
+use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::node_folder::read_secret;
 use crate::tool::deployment::rules::description::file;
@@ -38,7 +38,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
-    deployment.report_offers(MissingOffer::Note);
+    deployment.report_offers();
     deployment.verify_copies(&own);
     let (outdated, running) = (install::outdated(&deployment), running::ask(&deployment).await);
     let steps = progress::remaining(&deployment.next, &running, |key| deployment.acts_for(key));

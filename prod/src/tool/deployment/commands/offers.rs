@@ -20,8 +20,8 @@ use crate::tool::node::status::POLL;
 /// An offer takes about two seconds from one operator's command to the other nodes.
 const PATIENCE: Duration = Duration::from_secs(6);
 
-const NO_ANSWER: &str = "no server or aggregator of this folder answers. It must run here, with release 0.1.4 or later, and \
-                         only root can ask a service";
+const NO_ANSWER: &str =
+    "no server or aggregator of this folder answers. It must run here, and only root can ask a service";
 
 /// What the running nodes of this folder know together.
 #[derive(Default)]

@@ -26,8 +26,7 @@ pub(super) async fn ask(deployment: &Deployment) -> Vec<Running<'_>> {
             .filter(|server| server.vote == "voter" && !["leaving", "retired"].contains(&&*server.standing))
             .filter_map(|server| Some((parse_peer(&server.peer)?, server.linked)));
 
-        // Release 0.1.2 lacks this page.
-        let Started { settings, descriptor, .. } = page(&state, "/started").await.unwrap_or_default();
+        let Ok(Started { settings, descriptor, .. }) = page(&state, "/started").await else { continue };
         let mut started = folder.stored.clone();
         // A variable that the folder lacks may come from a flag or the unit, which a restart would not change.
         for (variable, value) in

@@ -14,7 +14,6 @@ use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::INSTANCE;
 use zipnet_link::config::descriptor::Descriptor;
 
-pub(crate) use self::offers::MissingOffer;
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::Report;
 use super::statements;

@@ -4,12 +4,12 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use zipnet_core::server::MaxAbsent;
-use zipnet_facts::Variable;
 use zipnet_facts::deployment::ROUND_PERIOD_MAX;
-use zipnet_facts::duration::{Ambiguity, UNITS, canonical};
+use zipnet_facts::duration::Ambiguity;
 use zipnet_facts::variable::{
     GroupSize, KEY_LIFETIME, MAX_ABSENT, ROUND_PERIOD, SEND_DELAY, SEND_DELAY_MOST,
 };
+use zipnet_facts::{Variable, pasted};
 use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_link::config::parse_duration;
 use zipnet_link::config::tuning::{KEY_LIFETIME_MIN, Tuning};
@@ -55,13 +55,11 @@ fn duration(text: &str, range: RangeInclusive<Duration>, in_words: &str) -> Resu
     if let Some(ambiguity) = Ambiguity::of(text) {
         return Err(format!("expected a duration {in_words}; {}", ambiguity.advice()));
     }
-    let valid = parse_duration(text).filter(|time| range.contains(time));
-    let time = valid.ok_or_else(|| format!("expected a duration {in_words}"))?;
-
-    // Other operators and the nodes may run release 0.1.3, which reads only these units, and no spaces.
-    let mut units = text.split(|c: char| c.is_ascii_digit() || c == '.').filter(|unit| !unit.is_empty());
-    let is_portable = units.all(|unit| UNITS.iter().any(|(name, _)| *name == unit));
-    Ok(if is_portable { text.to_owned() } else { canonical(time) })
+    if !parse_duration(text).is_some_and(|time| range.contains(&time)) {
+        return Err(format!("expected a duration {in_words}"));
+    }
+    // A settings file would need quotes around spaces.
+    Ok(pasted::plain(text).split_whitespace().collect())
 }
 
 /// Whether each operator chooses this setting, unless the description has it.

@@ -24,7 +24,7 @@ use crate::files;
 use crate::tool::descriptor::history::draft::{HistoryDraft, read_if_present};
 use crate::tool::descriptor::sign::Key;
 use crate::tool::shell::word;
-use crate::tool::words::fill;
+use crate::tool::words::{fill, warn};
 
 /// What the publication of one statement does to its operator's history.
 pub(super) struct HistoryUpdate<'a> {
@@ -283,8 +283,4 @@ pub(super) fn local(
 fn folder<'a>(publication: &Publication<'a>) -> &'a Path {
     let parent = publication.descriptor.parent();
     parent.filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-fn warn(text: &str) {
-    terminal::to_stderr(&fill(text, "warning: ", ""));
 }

@@ -27,7 +27,7 @@ pub(super) enum Source {
 }
 
 impl Source {
-    /// A node that does not answer, such as one of an earlier release, has no counters.
+    /// A node that does not answer has no counters.
     async fn read(self, nodes: &[Node]) -> Counts {
         let mut counts = Counts::new();
         for node in nodes {

@@ -10,30 +10,17 @@ use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::writes::Mode;
 
-/// How a command reports a node that has no offer.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum MissingOffer {
-    Change,
-    /// For `check`, which must still pass in a folder of release 0.1.3.
-    Note,
-}
-
 impl Deployment {
     /// Reports the offers that saving would write. Call it after planning, because any other change implies them.
-    pub(crate) fn report_offers(&mut self, missing: MissingOffer) {
+    pub(crate) fn report_offers(&mut self) {
         if self.report.has_changes() {
             return;
         }
 
         let wanted = self.next.offer().text();
         for (name, path) in self.offer_files() {
-            match self.files.read(&path) {
-                Ok(Some(stored)) if stored == wanted.as_bytes() => {}
-                Ok(None) if missing == MissingOffer::Note => {
-                    self.report
-                        .note(&name, "offers no description to the other operators until you run apply");
-                }
-                _ => self.report.changed(&name, "offers this description to the other operators".to_owned()),
+            if !self.files.read(&path).is_ok_and(|stored| stored.as_deref() == Some(wanted.as_bytes())) {
+                self.report.changed(&name, "offers this description to the other operators".to_owned());
             }
         }
     }

@@ -110,7 +110,7 @@ impl fmt::Display for Cause {
             }
             Self::Quota => {
                 "Rounds pause while an aggregator lists this many members that a server lacks. Admit them on the \
-                 aggregators last, and remove them there first. A server of release 0.1.2 lacks all pending members."
+                 aggregators last, and remove them there first."
             }
             Self::Absences => "Rounds pause if as many members are absent as were allowed so far, until some return.",
             Self::Interruption => "Rounds pause briefly when a node restarts, joins or leaves, and for as long as one is down for a move.",
