@@ -25,8 +25,7 @@ pub(crate) fn name(detail: &str) -> Option<Cow<'_, str>> {
 
 /// An effect from which node names and timelines are derived, in traces of either version.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the fields have the names that they have in log lines")]
-pub enum Milestone {
+pub(crate) enum Milestone {
     /// A process has this short peer id.
     Spawned { peer: String },
     /// `header` is equal for all servers that open the same round.
@@ -52,8 +51,7 @@ pub struct Decoded {
 
 impl Milestone {
     /// The milestone that the detail of an effect stands for, if any.
-    pub fn of(detail: &str) -> Option<Self> {
-        if name(detail).is_some_and(|name| name == "round-decoded") {
+    pub(crate) fn of(detail: &str) -> Option<Self> { if name(detail).is_some_and(|name| name == "round-decoded") {
             return serde_json::from_str(detail).ok().map(Self::Decoded);
         }
         let Some(Effect::Logged(fact)) = Effect::read(detail) else { return legacy::milestone(detail) };

@@ -23,7 +23,7 @@ use crate::recent::Recent;
 /// only if that is impossible: no facts are missing, or the same process has reported the preceding record, or the
 /// named predecessor is known to be older.
 #[derive(Debug, Default)]
-pub struct ChainOfRecords {
+pub(crate) struct ChainOfRecords {
     /// By log: the digest of each reported record.
     known: LiteMap<LogId, BTreeMap<Round, Digest>>,
     /// By record: its predecessor, as first reported.

@@ -12,7 +12,7 @@ use crate::words::Layout;
 pub type RowBytes = Int<1, { ROW_BYTES_MAX as u64 }>;
 
 /// The range of `max_message_bytes` with the largest rows.
-pub type MessageBytes = Int<1, { longest_message(ROW_BYTES_MAX as u64) }>;
+pub(crate) type MessageBytes = Int<1, { longest_message(ROW_BYTES_MAX as u64) }>;
 
 /// In a deployment, each of these keys asks for the slot layout, as its flag does in `zipnet deployment create`.
 const SLOT_KEYS: [&str; 3] = ["num_slots", "slot_bytes", "tag_len"];

@@ -10,7 +10,7 @@ use zipnet_core::types::id::{PeerId, RaftId};
 
 /// The settings and state that determine which servers the operator trusts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Pointers {
+pub(crate) struct Pointers {
     /// The configured bootstrap peers.
     pub bootstrap: BTreeSet<PeerId>,
     /// The bootstrap peers that have declared a role other than server.
@@ -38,7 +38,7 @@ impl Pointers {
 
     /// The linked servers that the operator's settings trust.
     #[must_use]
-    pub fn pointed(&self, linked: &BTreeSet<RaftId>) -> BTreeSet<RaftId> {
+    pub(crate) fn pointed(&self, linked: &BTreeSet<RaftId>) -> BTreeSet<RaftId> {
         linked.iter().copied().filter(|id| self.points_to(&id.peer)).collect()
     }
 }

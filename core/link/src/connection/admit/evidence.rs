@@ -244,8 +244,6 @@ pub struct VerificationQueue {
     remembered: BTreeMap<[u8; 32], Clearance>,
 }
 
-/// The earlier name of [`VerificationQueue`].
-pub type Docket = VerificationQueue;
 
 impl VerificationQueue {
     /// An empty queue.
