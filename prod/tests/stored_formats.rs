@@ -19,6 +19,7 @@ mod independent;
 mod interface;
 mod members;
 mod offers;
+mod savings;
 
 fn fixture(path: &str) -> String {
     format!("{}/tests/fixtures/{path}", env!("CARGO_MANIFEST_DIR"))

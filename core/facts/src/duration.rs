@@ -1,4 +1,7 @@
 //! Parses the durations in flags, settings and scenarios: one or more decimal numbers, each followed by a unit.
+//!
+//! No library can do this. `jiff` refuses the documented `1.5d`, and `humantime` panics on a sum that just overflows, which
+//! a peer could send in a descriptor.
 
 use alloc::format;
 use alloc::string::String;
@@ -176,7 +179,12 @@ mod tests {
             (&["30M", "1m s", "1,5h", "1S", "5ü", "1e3s"], Invalid::WrongUnit),
             (&["0.5ms", "1.0005s"], Invalid::TooPrecise),
             (
-                &["99999999999999999999s", "18446744073709551615m", "18446744073709551615s1s"],
+                &[
+                    "99999999999999999999s",
+                    "18446744073709551615m",
+                    "18446744073709551615s1s",
+                    "18446744073709551615s1000ms",
+                ],
                 Invalid::TooLong,
             ),
         ] {

@@ -25,6 +25,7 @@ pub mod refusal;
 #[cfg(test)]
 mod schema;
 pub mod shell;
+pub mod text;
 pub mod untrusted;
 pub mod variable;
 

@@ -14,7 +14,7 @@ use zipnet_link::config::descriptor::HISTORY_BYTES_MAX;
 
 use crate::layout::{
     INDEX, NEWEST, PARTIAL, QUEUE, SEALED, file_name, history_name, is_foreign_log, parameters_name,
-    parse_history_at, parse_parameters,
+    parse_history_at, parse_index, parse_parameters,
 };
 use crate::{Feed, FetchError, Io, Limits, Position, Settings};
 
@@ -205,7 +205,7 @@ impl<I: Io> Archives<I> {
 
     pub(crate) async fn index(&mut self, source: usize) -> Option<Arc<Index>> {
         if self.sources[source].index.is_none() {
-            let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| Index::parse(&it)) {
+            let cause = match self.get(source, INDEX, Index::BYTES_MAX).await?.map(|it| parse_index(&it)) {
                 Err(_) if self.may_be_absent => return None,
                 Err(cause) => format!("it has no index: {cause}"),
                 Ok(Err(flaw)) => format!("its index is unusable: {flaw}"),
@@ -409,7 +409,7 @@ impl<I: Io> Archives<I> {
         let Some(Ok(bytes)) = self.get(source, &format!("{QUEUE}/{NEWEST}"), Index::BYTES_MAX).await else {
             return false;
         };
-        let newest = String::from_utf8_lossy(&bytes).parse::<Position>();
+        let newest = zipnet_facts::text::salvage(&bytes).parse::<Position>();
         newest.is_ok_and(|newest| Some(newest.log) == self.live && newest.round >= self.live_round)
     }
 

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use zipnet_core::archive::HEADER;
+use zipnet_core::archive::{Flaw, HEADER, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId};
 use zipnet_core::types::instance::Instance;
+use zipnet_facts::text::{decode, salvage};
 use zipnet_link::config::descriptor::parse_history;
 use zipnet_link::config::{parameter_settings, parse_peer, read_parameters};
 
@@ -72,10 +73,18 @@ pub(crate) fn is_public(name: &str) -> bool {
     }
 }
 
+/// Reads the file [`INDEX`].
+///
+/// # Errors
+/// If it is no text, or no valid index.
+pub fn parse_index(bytes: &[u8]) -> Result<Index, Flaw> {
+    Index::parse(&decode(bytes).map_err(|_| Flaw::Format)?)
+}
+
 /// Reads the history at this path of an instance's archive, or says what is wrong with it.
 pub(crate) fn parse_history_at(name: &str, bytes: &[u8], instance: &str) -> Result<History, String> {
-    let history = parse_history(&String::from_utf8_lossy(bytes)).map_err(|flaw| format!("{name}: {flaw}"))?;
-    if history.instance != instance {
+    let history = parse_history(&salvage(bytes)).map_err(|flaw| format!("{name}: {flaw}"))?;
+    if history.instance.trim() != instance.trim() {
         Err(format!("{name}: it belongs to another instance"))
     } else if name == history_name(history.operator) {
         Ok(history)
@@ -84,9 +93,10 @@ pub(crate) fn parse_history_at(name: &str, bytes: &[u8], instance: &str) -> Resu
     }
 }
 
-/// Whether this log belongs to another instance than the one of this name.
+/// Whether this log belongs to another instance than the one of this name. An editor may have left spaces around the name.
 pub(crate) fn is_foreign_log(instance: &str, log: LogId) -> bool {
-    Instance::new(instance).is_ok_and(|instance| instance.is_foreign(log))
+    let is_foreign = |name| Instance::new(name).is_ok_and(|instance| instance.is_foreign(log));
+    is_foreign(instance) && is_foreign(instance.trim())
 }
 
 pub(crate) fn parameters_name(log: LogId) -> String {
@@ -101,8 +111,9 @@ pub(crate) fn parameters_text(params: &RoundParams) -> String {
 /// The file is not signed. With false parameters, a record's messages do not match its signed tree.
 pub(crate) fn parse_parameters(bytes: &[u8]) -> Option<RoundParams> {
     let setting = |line: &str| line.split_once('=').map(|(name, value)| (name.to_owned(), value.to_owned()));
-    read_parameters(&body(bytes)?.map(setting).collect::<Option<BTreeMap<_, _>>>()?, &RoundParams::DEFAULT)
-        .ok()
+    let text = decode(bytes).ok()?;
+    let settings: BTreeMap<_, _> = body(&text)?.map(setting).collect::<Option<_>>()?;
+    read_parameters(&settings, &RoundParams::DEFAULT).ok()
 }
 
 /// The file that lists a log with those before and after it. It keeps their order when the folder is copied.
@@ -115,7 +126,7 @@ pub(crate) fn order_text(logs: &[LogId]) -> String {
 }
 
 pub(crate) fn parse_order(bytes: &[u8]) -> Option<Vec<LogId>> {
-    body(bytes)?.map(parse_log).collect()
+    body(&decode(bytes).ok()?)?.map(parse_log).collect()
 }
 
 /// The log with this id, which is also the name of its folder.
@@ -125,8 +136,7 @@ pub fn parse_log(id: &str) -> Option<LogId> {
 }
 
 /// The lines after the header, without blank ones.
-fn body(bytes: &[u8]) -> Option<impl Iterator<Item = &str>> {
-    let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
+fn body(text: &str) -> Option<impl Iterator<Item = &str>> {
     let mut lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
     (lines.next()? == HEADER.trim()).then_some(lines)
 }

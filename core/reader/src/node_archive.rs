@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::sync::Mutex;
 
-use zipnet_core::archive::{Entry, Index};
+use zipnet_core::archive::Entry;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::history::History;
 use zipnet_core::signatures::signed::SignedRecord;
@@ -29,7 +29,7 @@ use zipnet_link::host::lock;
 use self::expired::Expired;
 use self::listing::Listing;
 use self::survey::Survey;
-use crate::layout::{INDEX, history_name, is_public, parse_history_at};
+use crate::layout::{INDEX, history_name, is_public, parse_history_at, parse_index};
 use crate::writer::expiry::expired_files;
 use crate::{Catalog, Retention, Space, Store, Writer};
 
@@ -89,7 +89,7 @@ impl NodeArchive {
     fn open_writer(&self, state: &mut State) -> io::Result<Writer> {
         let store = (self.open)()?;
         state.expired.load(&*store)?;
-        if store.read(INDEX)?.is_some_and(|index| Index::parse(&index).is_err()) {
+        if store.read(INDEX)?.is_some_and(|index| parse_index(&index).is_err()) {
             store.remove(INDEX)?;
             state.warnings.insert("rebuilding its damaged index".to_owned());
         }

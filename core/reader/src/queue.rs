@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use zipnet_core::archive::{Entry, Index, Link};
+use zipnet_core::archive::{Entry, Link};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{LogId, Round};
 
-use crate::layout::{INDEX, NEWEST};
+use crate::layout::{INDEX, NEWEST, parse_index};
 use crate::{Catalog, Delivered, Feed, Position, Retention, Store, Writer};
 
 /// The confirmed live records that an archive has not stored yet. Its folder exists only while there are some.
@@ -32,7 +32,7 @@ impl Queue {
         let is_absent = store.list("")?.is_empty();
         if store
             .read(INDEX)?
-            .is_some_and(|index| !Index::parse(&index).is_ok_and(|it| it.is_of(&archive.instance)))
+            .is_some_and(|index| !parse_index(&index).is_ok_and(|it| it.is_of(&archive.instance)))
         {
             store.remove(INDEX)?;
         }

@@ -11,7 +11,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use encoding_rs::UTF_8;
+use zipnet_facts::text::decode;
 
 pub use self::atomic::Replacement;
 
@@ -59,27 +59,9 @@ pub fn bytes(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
 /// # Errors
 /// If it cannot be read. The kind is [`io::ErrorKind::InvalidData`] if it is too large or no text.
 pub fn text(path: &Path, limit: u64) -> io::Result<String> {
-    decode(&bytes(path, limit)?)
+    Ok(decode(&bytes(path, limit)?).map_err(invalid)?.into_owned())
 }
 
-/// Decodes UTF-8, or the encoding that a byte order mark names, and drops the mark.
-///
-/// # Errors
-/// If the bytes are not valid in that encoding.
-pub fn decode(bytes: &[u8]) -> io::Result<String> {
-    let (text, _, is_malformed) = UTF_8.decode(bytes);
-    if is_malformed {
-        return Err(invalid("it is not UTF-8 text: save it as UTF-8".to_owned()));
-    }
-    Ok(text.into_owned())
-}
-
-/// Like [`decode`], but replaces invalid bytes, as at the end of a file whose last write a crash has cut.
-#[must_use]
-pub fn salvage(bytes: &[u8]) -> String {
-    UTF_8.decode(bytes).0.into_owned()
-}
-
-fn invalid(reason: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason)
+fn invalid(reason: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }

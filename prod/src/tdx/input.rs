@@ -1,5 +1,6 @@
 //! Reads the files that `zipnet-tdx` commands take: quotes, collateral and release manifests.
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use zipnet_facts::pasted;
@@ -9,7 +10,6 @@ use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, SignedManifest};
 use zipnet_tdx::quote::text;
 use zipnet_tdx::verifier::Verifier;
-use zipnet_transport::attestation;
 
 use crate::error::{CliError, Context as _};
 
@@ -20,7 +20,7 @@ const FILE_BYTES_MAX: usize = 4 << 20;
 pub(super) const MALFORMED_QUOTE: &str = "failed to read a quote from";
 
 pub(super) fn read(path: &Path, bytes_max: usize) -> Result<Vec<u8>, CliError> {
-    attestation::read(path, bytes_max).path_context("failed to read", path)
+    zipnet_input::bytes(path, bytes_max as u64).path_context("failed to read", path)
 }
 
 pub(super) fn read_text(path: &Path, bytes_max: usize) -> Result<String, CliError> {
@@ -53,10 +53,7 @@ pub(super) fn read_manifest(path: &Path) -> Result<SignedManifest, CliError> {
 pub(super) fn read_quote(path: &Path) -> Result<Vec<u8>, CliError> {
     let content = read(path, FILE_BYTES_MAX)?;
     // A binary quote starts with its version, which is a control character.
-    let is_text = |text: &String| !text.contains(|c: char| c.is_control() && !c.is_whitespace());
-    let Some(decoded) = zipnet_input::decode(&content).ok().filter(is_text) else { return Ok(content) };
-    if content.len() > FILE_BYTES_MAX {
-        return Err(format!("it exceeds {FILE_BYTES_MAX} bytes")).path_context(MALFORMED_QUOTE, path);
-    }
+    let is_text = |text: &Cow<'_, str>| !text.contains(|c: char| c.is_control() && !c.is_whitespace());
+    let Some(decoded) = zipnet_facts::text::decode(&content).ok().filter(is_text) else { return Ok(content) };
     text::decode(&pasted::plain(&decoded)).path_context(MALFORMED_QUOTE, path)
 }

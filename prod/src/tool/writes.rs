@@ -71,7 +71,7 @@ impl Files {
     /// Like [`Self::read`], for UTF-8.
     pub(crate) fn text(&self, path: &Path) -> Result<Option<String>, CliError> {
         self.read(path)?
-            .map(|bytes| zipnet_input::decode(&bytes))
+            .map(|bytes| zipnet_facts::text::decode(&bytes).map(String::from))
             .transpose()
             .map_err(|reason| self.unreadable(path, reason))
     }

@@ -3,11 +3,10 @@
 //! [`zipnet_tdx`] verifies attestation evidence, and [`zipnet_link`] acts on the result.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::{fs, io};
 
 use zipnet_facts::Fact;
 use zipnet_facts::pasted;
@@ -242,17 +241,6 @@ fn read_text(path: &Path, bytes_max: usize) -> io::Result<String> {
         return Err(io::Error::other("it is not a regular file"));
     }
     zipnet_input::text(path, bytes_max as u64)
-}
-
-/// Reads at most `bytes_max + 1` bytes of a file. The extra byte lets the caller detect an oversized file.
-///
-/// # Errors
-/// If the file cannot be read.
-pub fn read(path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let limit = u64::try_from(bytes_max).unwrap_or(u64::MAX).saturating_add(1);
-    File::open(path)?.take(limit).read_to_end(&mut bytes)?;
-    Ok(bytes)
 }
 
 /// The system's wall-clock time.

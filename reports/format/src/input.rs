@@ -7,9 +7,10 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
+use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::error::Category;
-use zipnet_input::decode;
+use zipnet_facts::text::decode;
 pub use zipnet_input::{MIB, link_target, text};
 
 /// The longest line that [`lines`] accepts.
@@ -21,7 +22,9 @@ const LINE_BYTES_MAX: u64 = 64 * MIB;
 /// # Errors
 /// If it cannot be opened.
 pub fn lines(path: &Path) -> io::Result<impl Iterator<Item = io::Result<(usize, String)>> + use<>> {
-    let mut from = Some(decompressed(File::open(path)?)?);
+    // A file may be too large to decode at once.
+    let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).build(decompressed(File::open(path)?)?);
+    let mut from = Some(BufReader::new(decoded));
     let all = (1..).map_while(move |number| {
         let line = line(from.as_mut()?).transpose()?;
         from.take_if(|_| line.is_err());
@@ -55,13 +58,13 @@ fn line(from: &mut impl BufRead) -> io::Result<Option<String>> {
     let mut bytes = Vec::new();
     match from.take(LINE_BYTES_MAX + 1).read_until(b'\n', &mut bytes)? as u64 {
         0 => Ok(None),
-        1..=LINE_BYTES_MAX => Ok(Some(decode(&bytes)?.trim_ascii().to_owned())),
+        1..=LINE_BYTES_MAX => Ok(Some(decode(&bytes).map_err(invalid)?.trim_ascii().to_owned())),
         _ => Err(invalid(format!("it is longer than the limit of {} MiB", LINE_BYTES_MAX / MIB))),
     }
 }
 
-fn invalid(reason: String) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason)
+fn invalid(reason: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
 #[cfg(test)]

@@ -1,8 +1,7 @@
 //! Expands a path on the command line into scenario files.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use toml::de::DeTable;
@@ -114,7 +113,7 @@ fn is_ignored(folder: &Path) -> bool {
 
 /// The top-level keys of a file. `None` if it cannot be read as TOML.
 fn keys(file: &Path) -> Option<BTreeSet<String>> {
-    let text = io::read_to_string(File::open(file).ok()?.take(BYTES_MAX)).ok()?;
+    let text = zipnet_input::text(file, BYTES_MAX).ok()?;
     let table = DeTable::parse(&text).ok()?;
     Some(table.get_ref().iter().map(|(key, _)| key.get_ref().to_string()).collect())
 }

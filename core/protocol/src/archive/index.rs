@@ -22,13 +22,12 @@ impl Index {
     /// The size limit of an index.
     pub const BYTES_MAX: u64 = 128 << 10;
 
-    /// Reads an index, also one with a byte order mark, CRLF or blank lines.
+    /// Reads an index, also one with CRLF or blank lines.
     ///
     /// # Errors
     /// If the index has another format or a malformed line, or lists a log twice.
-    pub fn parse(bytes: &[u8]) -> Result<Self, Flaw> {
-        let text = str::from_utf8(bytes).map_err(|_| Flaw::Format)?;
-        let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());
+    pub fn parse(text: &str) -> Result<Self, Flaw> {
+        let mut lines = text.lines().filter(|line| !line.trim().is_empty());
         if lines.next().map(str::trim) != Some(HEADER.trim()) {
             return Err(Flaw::Format);
         }

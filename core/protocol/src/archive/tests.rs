@@ -164,9 +164,9 @@ fn an_index_is_read_as_editors_save_it() {
     let logs = vec![(one, None), (two, Some(3..=4)), (three, Some(0..=0))];
     let index = Index { instance: "acme mainnet".to_string(), logs };
     let text = index.to_string();
-    let saved = format!("\u{feff}{}\r\n", text.replace('\n', "\r\n").replace("a1", "A1"));
-    assert_eq!(Index::parse(saved.as_bytes()).as_ref(), Ok(&index));
+    let saved = format!("{}\r\n", text.replace('\n', "\r\n").replace("a1", "A1"));
+    assert_eq!(Index::parse(&saved).as_ref(), Ok(&index));
     assert_eq!((index.between(one, three), index.between(three, one)), (Some(vec![two]), None));
-    assert_eq!(Index::parse(text.replace("archive 1", "archive 2").as_bytes()), Err(Flaw::Format));
-    assert_eq!(Index::parse(format!("{text}{one}").as_bytes()), Err(Flaw::Damaged));
+    assert_eq!(Index::parse(&text.replace("archive 1", "archive 2")), Err(Flaw::Format));
+    assert_eq!(Index::parse(&format!("{text}{one}")), Err(Flaw::Damaged));
 }

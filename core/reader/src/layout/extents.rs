@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use zipnet_core::archive::{File, HEADER};
 use zipnet_core::types::id::{LogId, Round};
+use zipnet_facts::text::decode;
 
 use super::{body, parse_log};
 
@@ -19,7 +20,7 @@ impl Extents {
             let [log, first, last] = Vec::from_iter(line.split_whitespace())[..] else { return None };
             Some((parse_log(log)?, (Round(first.parse().ok()?), Round(last.parse().ok()?))))
         };
-        body(bytes)?.map(extent).collect::<Option<_>>().map(Self)
+        body(&decode(bytes).ok()?)?.map(extent).collect::<Option<_>>().map(Self)
     }
 
     /// Widens a log's extent to the records of a file.

@@ -7,6 +7,7 @@ use std::io;
 use serde::{Deserialize, Serialize};
 use zipnet_core::archive::File;
 use zipnet_core::types::id::{LogId, Round};
+use zipnet_facts::text::decode;
 use zipnet_link::control::{FillPlan, WantedFile};
 
 use super::survey::{Chain, Survey};
@@ -126,7 +127,7 @@ fn histories(catalog: &Catalog) -> io::Result<BTreeSet<String>> {
     let names = catalog.store.list(HISTORIES)?.into_iter().map(|file| format!("{HISTORIES}/{file}"));
     let mut texts = BTreeSet::new();
     for name in names.filter(|name| is_public(name)) {
-        texts.extend(catalog.store.read(&name)?.and_then(|bytes| String::from_utf8(bytes).ok()));
+        texts.extend(catalog.store.read(&name)?.and_then(|bytes| decode(&bytes).ok().map(String::from)));
     }
     Ok(texts)
 }

@@ -13,7 +13,7 @@ use zipnet_core::types::id::{Digest, LogId};
 use super::Store;
 use crate::layout::{
     EXTENTS, Extents, FileSize, HISTORIES, INDEX, PARTIAL, SEALED, file_name, file_names, is_foreign_log,
-    order_name, parameters_name, parse_history_at, parse_log, parse_order, parse_parameters,
+    order_name, parameters_name, parse_history_at, parse_index, parse_log, parse_order, parse_parameters,
 };
 use crate::position::Unconfirmed;
 use crate::{Position, Positions};
@@ -64,7 +64,7 @@ impl Catalog {
             let unusable = |flaw| {
                 io::Error::other(format!("its file `{INDEX}` is unusable: {flaw}; delete it to rebuild it"))
             };
-            let index = Index::parse(&bytes).map_err(unusable)?;
+            let index = parse_index(&bytes).map_err(unusable)?;
             if !index.is_of(instance) {
                 let text = format!("it belongs to instance {}", index.instance);
                 return Err(io::Error::new(io::ErrorKind::InvalidInput, text));

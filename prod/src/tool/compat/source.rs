@@ -35,7 +35,7 @@ pub(super) async fn read(path: &Path) -> Result<About, CliError> {
         }
         content = output.stdout;
     }
-    serde_json::from_str(&zipnet_input::salvage(&content))
+    serde_json::from_str(&zipnet_facts::text::salvage(&content))
         .map_err(|reason| files::json_mistake(&reason))
         .advice("pass a node's binary, or the output of its `build-info --format json`")
         .with_context(failed)

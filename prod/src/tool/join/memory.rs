@@ -67,7 +67,8 @@ impl Memory {
         let conversation = &mut board.lock().conversation;
         if !self.is_file_gone() {
             let restored = zipnet_input::bytes(&self.path(), FILE_BYTES_MAX).and_then(|bytes| {
-                Journal::restore(now, &zipnet_input::salvage(&bytes), conversation).map_err(io::Error::other)
+                Journal::restore(now, &zipnet_facts::text::salvage(&bytes), conversation)
+                    .map_err(io::Error::other)
             });
             self.file = match restored {
                 Ok(()) => FileState::Present,

@@ -8,7 +8,7 @@ use zipnet_core::archive::{File, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
 use zipnet_link::config::ProxyChoice;
-use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name};
+use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name, parse_index};
 use zipnet_reader::{FetchError, Limits};
 
 use crate::http::{Client, answer, read_limited, redacted, retry_after};
@@ -51,7 +51,7 @@ impl Source {
     /// If it is unavailable or malformed, or belongs to another instance.
     pub fn index(&self, instance: &str) -> Result<Index, String> {
         let bytes = self.get(INDEX, Index::BYTES_MAX)?.ok_or("it has no index; check the URL or path")?;
-        let index = Index::parse(&bytes).map_err(|flaw| format!("its index is unusable: {flaw}"))?;
+        let index = parse_index(&bytes).map_err(|flaw| format!("its index is unusable: {flaw}"))?;
         if !index.is_of(instance) {
             return Err(format!("it belongs to instance {}", index.instance));
         }

@@ -78,7 +78,11 @@ impl Machines<'_> {
         let (peer, number) = (self.cast.peer(node), self.starts);
         // The process itself reports invalid variables.
         let mut read = env.clone();
-        read_files(&mut read, |path| fs::read_to_string(path).map_err(|reason| reason.to_string())).ok();
+        read_files(&mut read, |path| {
+            zipnet_input::text(path.as_ref(), zipnet_input::FILE_BYTES_MAX)
+                .map_err(|reason| reason.to_string())
+        })
+        .ok();
         let config = node_build.and_then(|build| Config::from_env(role, &read, build).ok());
         let config = config.map(|(config, _)| config);
         let group = config.as_ref().and_then(Config::group);

@@ -3,14 +3,14 @@
 use core::ops::Range;
 use core::time::Duration;
 
-use zipnet_core::archive::{Entry, HEADER, Index};
+use zipnet_core::archive::{Entry, HEADER};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{LogId, Round};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_properties::remembered::Remembering;
 use zipnet_reader::FetchError;
-use zipnet_reader::layout::{INDEX, PARTIAL, QUEUE, SEALED, file_name};
+use zipnet_reader::layout::{INDEX, PARTIAL, QUEUE, SEALED, file_name, parse_index};
 use zipnet_scenarios_format::words::{Hosting, Metric};
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::random::Random;
@@ -182,7 +182,7 @@ impl State {
         params: &RoundParams,
         read: impl Fn(&str) -> Option<Vec<u8>>,
     ) -> Vec<Entry> {
-        let listed = read(INDEX).and_then(|bytes| Index::parse(&bytes).ok()?.files(log));
+        let listed = read(INDEX).and_then(|bytes| parse_index(&bytes).ok()?.files(log));
         let (size, mut entries) = (self.sizes.file, Vec::new());
         let Some((first, last)) = listed.map(|listed| listed.into_inner()) else { return entries };
         for number in first.max(size.file_of(rounds.start))..=last.min(size.file_of(rounds.end)) {

@@ -1,6 +1,5 @@
 //! The guest from its start to its reset. This needs Linux.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -66,5 +65,6 @@ async fn run_node(settings: &node::Settings, channel: &Channel) -> Result<u8, St
 }
 
 fn read(path: impl AsRef<Path>) -> Result<String, String> {
-    fs::read_to_string(&path).map_err(|reason| format!("read {}: {reason}", path.as_ref().display()))
+    zipnet_input::text(path.as_ref(), zipnet_input::MIB)
+        .map_err(|reason| format!("read {}: {reason}", path.as_ref().display()))
 }

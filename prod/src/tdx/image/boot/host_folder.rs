@@ -25,7 +25,7 @@ impl HostFolder {
         let read = |name: String| Ok((name.clone(), read(&path.join(name), FILE_BYTES_MAX)?.into()));
         let files: BTreeMap<_, Bytes> =
             names(path)?.into_iter().map(read).collect::<Result<_, CliError>>()?;
-        let settings = String::from_utf8_lossy(files.get("node.env").map_or(&[], |content| content));
+        let settings = zipnet_facts::text::salvage(files.get("node.env").map_or(&[], |content| content));
         for name in files.keys().filter(|name| name.contains("secret") && !settings.contains(*name)) {
             if !SECRETS.contains(&name.as_str()) {
                 terminal::to_stderr(&format!(

@@ -145,7 +145,8 @@ pub(crate) fn secret(files: &Files, path: &Path) -> Option<String> {
 
 /// The secret in a file, or why a node would refuse it. `None` if it is missing or cannot be opened.
 pub(crate) fn read_secret(files: &Files, path: &Path) -> Option<Result<String, String>> {
-    let text = zipnet_input::decode(&files.read(path).ok()??).map_err(|reason| reason.to_string());
+    let bytes = files.read(path).ok()??;
+    let text = zipnet_facts::text::decode(&bytes).map(String::from).map_err(|reason| reason.to_string());
     Some(text.and_then(|text| Ok(secret_of_file(&text)?.to_owned())))
 }
 

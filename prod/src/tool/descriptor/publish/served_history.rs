@@ -62,7 +62,7 @@ async fn download(node: &Handle, operator: PeerId, instance: &str) -> ServedHist
         Err(FetchError::NotFound(_) | FetchError::TooLarge(_)) => return ServedHistory::Missing,
         Err(FetchError::Unavailable { .. }) => return ServedHistory::Unknown,
     };
-    match parse_history(&String::from_utf8_lossy(&bytes)) {
+    match parse_history(&zipnet_facts::text::salvage(&bytes)) {
         Ok(history) if history.operator == operator && history.instance == instance => {
             ServedHistory::Found(history)
         }

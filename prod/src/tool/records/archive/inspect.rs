@@ -9,7 +9,7 @@ use zipnet_core::archive::Index;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_link::host::lock;
 use zipnet_process::terminal;
-use zipnet_reader::layout::INDEX;
+use zipnet_reader::layout::{INDEX, parse_index};
 use zipnet_reader::{Catalog, Limits, Summary, Verification};
 use zipnet_transport::archive::{Folder, Source};
 
@@ -20,7 +20,7 @@ fn catalog(folder: &Path, params: RoundParams) -> Result<Catalog, CliError> {
     let unusable = || format!("the index of {} is unusable", folder.display());
     let bytes = Source::folder(folder).fetch(INDEX, Limits::patient(Index::BYTES_MAX));
     let bytes = bytes.advice("--reindex rebuilds it").with_context(unusable)?;
-    let index = Index::parse(&bytes).advice("delete it, and run --reindex").with_context(unusable)?;
+    let index = parse_index(&bytes).advice("delete it, and run --reindex").with_context(unusable)?;
     let catalog = Catalog::open(Box::new(Folder::unlocked(folder)), &index.instance, params);
     let catalog = catalog.path_context("failed to read", folder)?;
     match catalog.unlisted() {

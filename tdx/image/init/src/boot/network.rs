@@ -27,7 +27,7 @@ pub(crate) async fn set_up(text: &str) -> Result<(), String> {
 
 fn read(text: &str) -> Result<Description, String> {
     let mut description = Description::default();
-    for word in text.trim_start_matches('\u{feff}').split_whitespace() {
+    for word in text.split_whitespace() {
         let wrong = || format!("read the network {word:?}: write it like 10.0.2.15/24 10.0.2.2");
         let (address, prefix) =
             word.split_once('/').map_or((word, None), |(address, len)| (address, Some(len)));
@@ -82,7 +82,7 @@ mod tests {
     #[test]
     fn a_network_is_addresses_and_gateways() {
         let ip = |text: &str| text.parse::<IpAddr>().expect("an address");
-        let both = read("\u{feff}10.0.2.15/24 10.0.2.2\r\nfd00::5/64 fd00::1\n");
+        let both = read("10.0.2.15/24 10.0.2.2\r\nfd00::5/64 fd00::1\n");
         let expected = Description {
             addresses: vec![(ip("10.0.2.15"), 24), (ip("fd00::5"), 64)],
             gateways: vec![ip("10.0.2.2"), ip("fd00::1")],
