@@ -63,6 +63,7 @@ pub use self::relay::RelayView;
 pub use self::round::{Awaits, Finalized, OpenRound, Progress, RecordView, RoundView, announced_repeat};
 pub use self::server::{Admission, AggregatorChoice, ConsensusView, Exclusions, ServerView};
 pub use self::standing::Standing;
+pub use self::table::{aligned, server_table};
 pub use self::view::View;
 use crate::committee::members::ServerState;
 

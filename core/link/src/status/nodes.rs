@@ -109,15 +109,8 @@ fn uptime(seconds: u64) -> String {
 
 impl fmt::Display for Nodes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let headings = NodeStatus::COLUMNS.map(str::to_owned);
-        let rows: Vec<_> = [headings].into_iter().chain(self.nodes.iter().map(NodeStatus::cells)).collect();
-        let width = |column: usize| rows.iter().filter_map(|row| row.get(column)).map(String::len).max();
-        for row in &rows {
-            let padded = |(column, cell): (usize, &String)| format!("{cell:<0$}", width(column).unwrap_or(0));
-            let cells: Vec<_> = row.iter().enumerate().map(padded).collect();
-            writeln!(f, "{}", cells.join("  ").trim_end())?;
-        }
-        Ok(())
+        let rows = self.nodes.iter().map(|node| node.cells().join("\t"));
+        f.write_str(&super::aligned(&NodeStatus::COLUMNS.join("\t"), rows))
     }
 }
 

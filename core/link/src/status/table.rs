@@ -1,10 +1,13 @@
 //! Renders a [`Status`] as the table that operators read.
 
 use core::fmt;
+use std::io::Write as _;
+
+use tabwriter::TabWriter;
 
 use zipnet_core::types::id::Role;
 
-use super::{EvidenceStatus, Status};
+use super::{EvidenceStatus, ServerStatus, Status};
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -51,20 +54,7 @@ impl fmt::Display for Status {
             row("history", &history.summary())?;
         }
         if !self.servers.is_empty() {
-            writeln!(f, "\n{:<12}{:<9}{:<12}{:<8}roster", "server", "vote", "standing", "linked")?;
-        }
-        for server in &self.servers {
-            let yes = |yes| if yes { "yes" } else { "no" };
-            let leads = if server.leader { "leads" } else { "" };
-            let line = format!(
-                "{:<12}{:<9}{:<12}{:<8}{:<8}{leads}",
-                server.server,
-                server.vote,
-                server.standing,
-                yes(server.linked),
-                yes(server.in_roster)
-            );
-            writeln!(f, "{}", line.trim_end())?;
+            write!(f, "\n{}", server_table(&self.servers, |server| &server.server))?;
         }
         if !self.evidence.is_empty() {
             writeln!(f)?;
@@ -76,10 +66,7 @@ impl fmt::Display for Status {
                 _ => writeln!(f, "evidence: {peer} is refused: {refusal}")?,
             }
         }
-        // Earlier releases do not report it.
-        if !self.anonymity.is_empty() {
-            writeln!(f, "\nanonymity: {}", self.anonymity)?;
-        }
+        writeln!(f, "\nanonymity: {}", self.anonymity)?;
         for (title, matters) in [("not ready", &self.causes), ("note", &self.notes)] {
             if !matters.is_empty() {
                 writeln!(f)?;
@@ -90,4 +77,25 @@ impl fmt::Display for Status {
         }
         Ok(())
     }
+}
+
+/// The servers with their votes, each under the id that `id` chooses.
+pub fn server_table(servers: &[ServerStatus], id: impl Fn(&ServerStatus) -> &str) -> String {
+    let yes = |yes| if yes { "yes" } else { "no" };
+    let rows = servers.iter().map(|server| {
+        let leads = if server.leader { "leads" } else { "" };
+        [id(server), &server.vote, &server.standing, yes(server.linked), yes(server.in_roster), leads]
+            .join("\t")
+    });
+    aligned("server\tvote\tstanding\tlinked\troster\t", rows)
+}
+
+/// Aligns lines whose cells are separated by tabs.
+pub fn aligned(heading: &str, rows: impl Iterator<Item = String>) -> String {
+    let mut table = TabWriter::new(Vec::new());
+    for row in [heading.to_owned()].into_iter().chain(rows) {
+        writeln!(table, "{row}").expect("writing to memory does not fail");
+    }
+    let bytes = table.into_inner().expect("writing to memory does not fail");
+    String::from_utf8_lossy(&bytes).lines().map(|line| format!("{}\n", line.trim_end())).collect()
 }

@@ -761,10 +761,10 @@ clients       1 (a round needs 2)
 open round    r18, waiting for the partial of server-0303030303
 last round    r17, 4 participants, 2 s ago
 
-server      vote     standing    linked  roster
-0101010101  voter    registered  yes     yes
-0202020202  voter    registered  yes     yes     leads
-0303030303  voter    registered  no      yes
+server      vote   standing    linked  roster
+0101010101  voter  registered  yes     yes
+0202020202  voter  registered  yes     yes     leads
+0303030303  voter  registered  no      yes
 
 anonymity: if its author pins this server, a message hides among at least 2 of the 3 listed clients, less the \
 dishonest ones; the author can be identified by all its pinned servers together, by all other participants \

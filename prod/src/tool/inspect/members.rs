@@ -1,10 +1,10 @@
 //! `zipnet members`: lists the servers of the committee, with their votes.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use console::Term;
 use serde_json::Value;
+use zipnet_link::status::server_table;
 
 use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome};
@@ -30,20 +30,5 @@ async fn report(target: &Target, json: bool) -> Result<String, CliError> {
     let members = members_of(&page)?;
     // Whole peer ids need 108 columns. Pipes and files always get them.
     let is_narrow = Term::stdout().size_checked().is_some_and(|(_, columns)| columns < 108);
-    let width = if is_narrow { 12 } else { 66 };
-    let mut text = format!("{:<width$}{:<9}{:<12}{:<8}roster\n", "server", "vote", "standing", "linked");
-    for member in members {
-        let yes = |yes| if yes { "yes" } else { "no" };
-        let line = format!(
-            "{:<width$}{:<9}{:<12}{:<8}{:<8}{}",
-            if is_narrow { &member.server } else { &member.peer },
-            member.vote,
-            member.standing,
-            yes(member.linked),
-            yes(member.in_roster),
-            if member.leader { "leads" } else { "" }
-        );
-        writeln!(text, "{}", line.trim_end()).expect("writing to a string does not fail");
-    }
-    Ok(text)
+    Ok(server_table(&members, |member| if is_narrow { &member.server } else { &member.peer }))
 }

@@ -1,10 +1,10 @@
 //! `zipnet rounds`: lists the most recent rounds that a node holds.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use serde::Deserialize;
 use serde_json::Value;
+use zipnet_link::status::aligned;
 
 use super::watch::{self, Watch};
 use crate::error::{CliError, Outcome};
@@ -50,25 +50,16 @@ async fn report(target: &Target, json: bool) -> Result<String, CliError> {
         return target.page::<Value>("/records").await.map(|page| format!("{page}\n"));
     }
     let rounds: Vec<Round> = target.page("/records").await?;
-    let last =
-        if rounds.iter().any(|round| round.verdict.is_some()) { "record      verdict" } else { "record" };
-    let mut text =
-        format!("{:<10}{:<14}{:<9}{:<11}{last}\n", "round", "participants", "servers", "confirmed");
-    for round in rounds {
-        let repeat = if round.repeat { " (repeat)" } else { "" };
-        let last = match round.verdict {
-            Some(verdict) => format!("{:.10}  {verdict}{repeat}", round.digest),
-            None => round.digest,
-        };
-        writeln!(
-            text,
-            "{:<10}{:<14}{:<9}{:<11}{last}",
-            format!("r{}", round.round),
-            round.participants,
-            round.servers.len(),
-            if round.confirmed { "yes" } else { "not yet" },
-        )
-        .expect("writing to a string does not fail");
-    }
-    Ok(text)
+    let last = if rounds.iter().any(|round| round.verdict.is_some()) { "record\tverdict" } else { "record" };
+    Ok(aligned(&format!("round\tparticipants\tservers\tconfirmed\t{last}"), rounds.into_iter().map(row)))
+}
+
+fn row(round: Round) -> String {
+    let confirmed = if round.confirmed { "yes" } else { "not yet" };
+    let repeat = if round.repeat { " (repeat)" } else { "" };
+    let last = match round.verdict {
+        Some(verdict) => format!("{:.10}\t{verdict}{repeat}", round.digest),
+        None => round.digest,
+    };
+    format!("r{}\t{}\t{}\t{confirmed}\t{last}", round.round, round.participants, round.servers.len())
 }
