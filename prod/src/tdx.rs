@@ -10,7 +10,6 @@ use std::process;
 use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
 use zipnet_process::{flags, terminal};
-pub use zipnet_transport::platform;
 
 mod arguments;
 mod collateral;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use zipnet_core::machine::Abandonment;
+use zipnet_core::committee::Abandonment;
 use zipnet_core::types::id::Role;
 use zipnet_facts::{ExitCode, Refusal};
 use zipnet_process::flags;

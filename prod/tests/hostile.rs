@@ -12,8 +12,8 @@ use std::fs;
 use bytes::Bytes;
 use zipnet_core::types::id::{LogId, Role};
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::gossip::book::PeerEntry;
-use zipnet_node::world::Address;
+use zipnet_link::connection::gossip::book::PeerEntry;
+use zipnet_link::connection::transport::Address;
 use zipnet_transport::network::QuicConnection;
 
 use crate::support::attacker::{Attacker, identity};

@@ -18,13 +18,13 @@ use crate::support::kernel::Kernel;
 use crate::support::{Ended, PATIENCE, run, variables};
 use serde_json::Value;
 use tempfile::TempDir;
-use zipnet_prod::tdx::platform::service::Service;
-use zipnet_prod::tdx::platform::{Platform, QuoteError, Way};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::measurement::{Measurement, ReportData};
 use zipnet_tdx_mock::firmware::{image, sections};
 use zipnet_tdx_mock::platform::{Build, Guest, Machine};
 use zipnet_tdx_mock::vendor::Vendor;
+use zipnet_transport::platform::service::Service;
+use zipnet_transport::platform::{Platform, QuoteError, Way};
 
 /// When the collateral of the real quote was current.
 const THEN: &str = "2025-06-19T10:32:28Z";

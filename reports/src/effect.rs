@@ -11,7 +11,7 @@ use serde::Deserialize;
 use zipnet_core::types::id::Round;
 use zipnet_core::wire::broadcast::Verdict;
 use zipnet_facts::Fact;
-pub use zipnet_reports_format::effect::{Effect, Unlogged};
+use zipnet_reports_format::effect::Effect;
 
 pub(crate) use self::legacy::alias;
 
@@ -51,7 +51,8 @@ pub struct Decoded {
 
 impl Milestone {
     /// The milestone that the detail of an effect stands for, if any.
-    pub(crate) fn of(detail: &str) -> Option<Self> { if name(detail).is_some_and(|name| name == "round-decoded") {
+    pub(crate) fn of(detail: &str) -> Option<Self> {
+        if name(detail).is_some_and(|name| name == "round-decoded") {
             return serde_json::from_str(detail).ok().map(Self::Decoded);
         }
         let Some(Effect::Logged(fact)) = Effect::read(detail) else { return legacy::milestone(detail) };

@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use zipnet_facts::Level;
+use zipnet_reports_format::effect::{Effect, Unlogged};
 use zipnet_reports_format::words::{printable, shortened, with_names};
 use zipnet_reports_format::{Failure, Seconds};
 
-use crate::effect::{self, Effect, Milestone, Unlogged};
+use crate::effect::{self, Milestone};
 
 mod focus;
 

@@ -3,8 +3,7 @@
 use core::fmt;
 use std::path::{Path, PathBuf};
 
-pub use zipnet_scenarios_format::builtin_path::name_in;
-use zipnet_scenarios_format::builtin_path::{self, PREFIX};
+use zipnet_scenarios_format::builtin_path::{self, PREFIX, name_in};
 use zipnet_scenarios_format::diagnostic::nearest;
 use zipnet_scenarios_format::folder::FOLDERS;
 

@@ -10,11 +10,11 @@ use openraft::testing::log::{StoreBuilder, Suite};
 use openraft_rt::AsyncRuntime;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
+use zipnet_link::connection::transport::Address;
 use zipnet_node::consensus::types::{Entry, LogId, Payload, Vote};
 use zipnet_node::consensus::{
     Command, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, OnEvent, Source, Types,
 };
-use zipnet_node::world::Address;
 use zipnet_sim_world::disk::Crash;
 use zipnet_sim_world::runtime::SimRuntime;
 use zipnet_sim_world::{Host, SimWorld, Simulation};

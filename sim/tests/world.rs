@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::world::Address;
+use zipnet_link::connection::transport::Address;
 use zipnet_sim_world::chain::{Log, Recorder};
 use zipnet_sim_world::network::NetworkConfig;
 use zipnet_sim_world::runtime::SimRuntime;

@@ -11,7 +11,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
-use zipnet_core::machine::{Abandonment, Outcome, RequestId};
+use zipnet_core::committee::Abandonment;
+use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, RegistryVersion, Role, Round, StoreId};
 use zipnet_core::types::refused::Refused;
 

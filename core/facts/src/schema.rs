@@ -7,7 +7,8 @@ use std::vec::Vec;
 use std::{env, format, fs, vec};
 
 use serde_json::{Map, Value, json};
-use zipnet_core::machine::{Abandonment, Outcome};
+use zipnet_core::committee::Abandonment;
+use zipnet_core::machine::Outcome;
 use zipnet_core::types::id::Role;
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::Verdict;

@@ -50,6 +50,7 @@ use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
+pub use zipnet_facts::untrusted::is_hidden;
 use zipnet_facts::variable::{
     ANNOUNCE_INTERVAL, AUDIT_LOG, CADENCE, LISTEN, MESSAGE, RUST_LOG, STATE_DIR, TCP,
 };
@@ -64,7 +65,7 @@ pub use self::peer_list::{
     ClientList, PENDING_PREFIX, READER_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers,
     parse_client_list, parse_peer_line, parse_peer_list,
 };
-pub use self::plain::{is_harmless, is_hidden, is_path, is_plain_name, is_plain_value};
+pub use self::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
 pub use self::proxy::{Proxy, ProxyChoice, ProxyProtocol, ProxySettings, ProxySource};
 use self::reader::Reader;
 pub use self::trust::is_test;
@@ -75,7 +76,6 @@ pub use self::value::{
 use crate::config::descriptor::Descriptor;
 use crate::config::tuning::Tuning;
 use crate::connection::attestation::Attestation;
-pub use crate::connection::transport::ADDRESS_LEN_MAX;
 use crate::connection::transport::Address;
 
 /// The versions and round parameters. Nodes whose builds differ refuse each other and name the difference.

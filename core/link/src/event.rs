@@ -520,10 +520,11 @@ mod tests {
     use std::collections::{BTreeMap, BTreeSet};
     use std::sync::Arc;
 
+    use zipnet_core::committee::Abandonment;
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::crypto::tree::Tree;
     use zipnet_core::layout::params::RoundParams;
-    use zipnet_core::machine::{Abandonment, Outcome, RequestId};
+    use zipnet_core::machine::{Outcome, RequestId};
     use zipnet_core::signatures::signed::SignedRecord;
     use zipnet_core::types::bitmap::Bitmap;
     use zipnet_core::types::id::{Digest, Epoch, GroupId, RaftId, RegistryVersion, Round};

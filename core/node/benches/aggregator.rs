@@ -39,11 +39,12 @@ use zipnet_link::config::{AggregatorPart, Build, Config, Derivations, Format, Pa
 use zipnet_link::connection::admit::{Own, Present};
 use zipnet_link::connection::attestation::Attestation;
 use zipnet_link::connection::frame::Frame;
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError};
 use zipnet_link::control::control;
 use zipnet_link::event::Event;
 use zipnet_node::event::Observer;
 use zipnet_node::node::run;
-use zipnet_node::world::{self, Address, Channel, Connection, Link, LinkError, World};
+use zipnet_node::world::{self, World};
 
 use self::memory::Folder;
 

@@ -44,7 +44,8 @@ use openraft_rt::{AsyncRuntime, Instant, WatchReceiver};
 use zipnet_core::checks::Checks;
 use zipnet_core::crypto::random::Random;
 use zipnet_core::types::id::RaftId;
-pub use zipnet_link::committee::consensus::{Event, Fault};
+use zipnet_link::committee::consensus::Fault;
+pub use zipnet_link::committee::consensus::{Event, Members, Refusal};
 use zipnet_link::config::tuning::{Tuning, count};
 use zipnet_link::control::Exit;
 use zipnet_link::host::lock;
@@ -56,8 +57,8 @@ pub use self::machine::{
 pub use self::network::Transport;
 use self::network::{Handler, Network, Raft, Rpc};
 pub use self::storage::{FILE as LOG_FILE, LogStore};
-pub use self::types::{Command, Members, NodeId, Types};
-pub use self::validation::{AcceptedSenders, Refusal};
+pub use self::types::{Command, NodeId, Types};
+pub use self::validation::AcceptedSenders;
 use crate::integrity;
 use crate::world::World;
 

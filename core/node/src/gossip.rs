@@ -19,8 +19,8 @@ use foca::{
 use zipnet_core::crypto::random::Random;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_link::connection::gossip::FailureDetector;
-pub use zipnet_link::connection::gossip::{DATAGRAM_BYTES_MAX, Effect, Input, book};
+use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
+use zipnet_link::connection::gossip::{Effect, FailureDetector, Input};
 
 /// The first byte of every datagram.
 pub const GOSSIP_VERSION: u8 = 1;

@@ -147,9 +147,9 @@ pub(crate) fn fault_of(error: &redb::Error) -> Fault {
 #[cfg(test)]
 mod tests {
     use redb::{ReadableDatabase as _, ReadableTable as _};
+    use zipnet_link::committee::consensus::Fault;
 
     use super::*;
-    use crate::consensus::Fault;
     use crate::memory::{File, Folder};
     use crate::world::Disk as _;
 

@@ -6,9 +6,9 @@ use zipnet_core::wire::relay::RelayMessage;
 use zipnet_core::wire::{self, abridged, compact};
 use zipnet_link::connection::download::Chunk;
 use zipnet_link::connection::frame::Frame;
+use zipnet_link::connection::transport::Channel;
 
 use crate::consensus::codec;
-use crate::world::Channel;
 
 /// The kind of all datagrams.
 pub const GOSSIP: &str = "gossip";

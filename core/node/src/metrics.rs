@@ -646,10 +646,10 @@ fn escaped(value: &str) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use zipnet_core::committee::Abandonment;
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::crypto::tree::Tree;
     use zipnet_core::layout::params::RoundParams;
-    use zipnet_core::machine::Abandonment;
     use zipnet_core::types::bitmap::Bitmap;
     use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, RaftId, RegistryVersion, Round, StoreId};
     use zipnet_core::types::refused::Refused;

@@ -43,9 +43,11 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_core::{server, wire};
 use zipnet_facts::ExitCode;
+use zipnet_link::committee::consensus::Fault;
 use zipnet_link::config::{Config, PeerAddress, ServerPart};
 use zipnet_link::connection::admit::{ConnectionId, YIELDS_MAX};
 use zipnet_link::connection::frame::{Farewell, Frame, Refusal, Shortage};
+use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::{Control, Controls, Exit, Made};
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::endpoint::driver::{Driver, Status};
@@ -60,13 +62,12 @@ use self::links::{LinkedServer, Routes};
 use self::membership::Strangers;
 use self::state_machine::Member;
 use self::unjoined::Founding;
-use crate::consensus::{self, Consensus, Fault};
+use crate::consensus::{self, Consensus};
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::services::shortage::Announced;
 use crate::services::survey::{self, Survey};
 use crate::services::witness;
-use crate::world::Channel;
 
 /// How long the status page shows a server with another log. The operator has to choose between the logs.
 const OTHER_LOG_SHOWN: Duration = Duration::from_secs(10 * 60);

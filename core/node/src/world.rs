@@ -6,7 +6,7 @@ use std::io;
 
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::time::Time;
-pub use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError, Violation};
+use zipnet_link::connection::transport::Link;
 use zipnet_link::host::{Files, with_files};
 
 /// Everything that a node needs from its environment. Clones are cheap, and refer to the same environment.

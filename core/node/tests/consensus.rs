@@ -16,6 +16,7 @@ use openraft_rt_tokio::TokioRuntime;
 use zipnet_core::checks::{Check, Checks, Strict};
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_link::config::tuning::Tuning;
+use zipnet_link::connection::transport::{Channel, LinkError};
 use zipnet_link::host::lock;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, encode_frame};
 use zipnet_node::consensus::recording::{self, Voters};
@@ -24,7 +25,6 @@ use zipnet_node::consensus::{
     AcceptedSenders, ChangeError, Command, Consensus, CorruptSnapshot, Event, LOG_FILE, LogStore, Machine,
     MachineStore, Members, NodeId, OnEvent, OpenError, Refusal, Role, Source, Transport, Types,
 };
-use zipnet_node::world::{Channel, LinkError};
 
 use self::world::Memory;
 use crate::memory::Folder;

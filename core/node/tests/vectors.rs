@@ -19,14 +19,15 @@ use zipnet_core::types::time::Time;
 use zipnet_link::connection::admit::duplicates::before;
 use zipnet_link::connection::admit::{Own, Present};
 use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
+use zipnet_link::connection::gossip::book::PeerEntry;
+use zipnet_link::connection::gossip::{Effect, Input};
+use zipnet_link::connection::transport::Address;
 use zipnet_node::consensus::codec::{Ballot, Frame as Message, Reply, Request, encode_frame};
 use zipnet_node::consensus::types::{
     self, Entry, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::gossip::book::PeerEntry;
-use zipnet_node::gossip::{Effect, Gossip, Input};
+use zipnet_node::gossip::Gossip;
 use zipnet_node::server::founding::Former;
-use zipnet_node::world::Address;
 
 const EXPORTER: [u8; 32] = [0x65; 32];
 const SECRET: [u8; 32] = [0x5e; 32];

@@ -30,7 +30,7 @@ use crate::types::id::{Digest, GroupId, LogId, PeerId, Round, UniqueId};
 use crate::types::refused::Refused;
 use crate::wire::message::{Announcement, Bundle, Command, Previous};
 use crate::wire::registry::ClientRegistry;
-pub use crate::wire::registry::{REFUSED_MIN, refused_max};
+pub use crate::wire::registry::refused_max;
 
 mod aggregators;
 mod clients;

@@ -19,7 +19,6 @@ use core::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use crate::committee::Abandonment;
 use crate::committee::Transition;
 use crate::crypto::pad::PadParty;
 use crate::crypto::tree::Tree;

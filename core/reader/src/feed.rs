@@ -10,7 +10,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::{Digest, LogId, Round};
-use zipnet_link::drivers::reader::Consumer;
+use zipnet_link::control::Consumer;
 use zipnet_link::host::lock;
 
 use crate::trust::Trust;

@@ -23,7 +23,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::Record;
 use zipnet_link::config::descriptor::history_text;
-use zipnet_link::drivers::reader::Consumer as _;
+use zipnet_link::control::Consumer as _;
 use zipnet_link::host::lock;
 
 use super::*;

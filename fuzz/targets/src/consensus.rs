@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use zipnet_core::types::id::{RaftId, StoreId};
-use zipnet_node::consensus::codec::{self, Ballot, Frame, Malformed, Reply, Request};
+use zipnet_link::committee::consensus::Malformed;
+use zipnet_node::consensus::codec::{self, Ballot, Frame, Reply, Request};
 use zipnet_node::consensus::types::{
     Command, Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };

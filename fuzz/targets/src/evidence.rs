@@ -2,13 +2,14 @@
 
 use std::sync::LazyLock;
 
+use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 use zipnet_tdx::collateral::Collateral;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::firmware::{Firmware, Order};
 use zipnet_tdx::manifest::{Manifest, Release, ReleaseSecret, SignedManifest};
 use zipnet_tdx::measurement::{Measurement, ReportData};
 use zipnet_tdx::policy::Policy;
-use zipnet_tdx::quote::{QUOTE_BYTES_MAX, Quote};
+use zipnet_tdx::quote::Quote;
 use zipnet_tdx::refused::{Reason, Refused};
 use zipnet_tdx::tcb::Status;
 use zipnet_tdx::verifier::Verifier;

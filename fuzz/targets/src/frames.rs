@@ -12,8 +12,10 @@ use zipnet_core::types::id::{Digest, LogId, RaftId, Role, StoreId, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_link::connection::admit::{Own, Present, judge_hello};
 use zipnet_link::connection::frame::{Farewell, Frame, Refusal};
-use zipnet_node::gossip::book::{DIGEST_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source};
-use zipnet_node::world::Address;
+use zipnet_link::connection::gossip::book::{
+    DIGEST_LEN_MAX, EntryRefused, PeerBook, PeerEntry, STRANGERS_MAX, Source,
+};
+use zipnet_link::connection::transport::Address;
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};

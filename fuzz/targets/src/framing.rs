@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use tokio_util::codec::{Decoder as _, Encoder as _};
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_transport::network::framing::{Deframer, Malformed, channel_byte, channel_of, header};
 use zipnet_transport::network::packets::{PACKET_LEN_MAX, codec};
 

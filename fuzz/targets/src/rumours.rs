@@ -8,7 +8,8 @@ use bytes::Bytes;
 use zipnet_core::crypto::random::Random;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_node::gossip::{DATAGRAM_BYTES_MAX, Effect, GOSSIP_VERSION, Gossip, Input, PEERS_MAX};
+use zipnet_link::connection::gossip::{DATAGRAM_BYTES_MAX, Effect, Input};
+use zipnet_node::gossip::{GOSSIP_VERSION, Gossip, PEERS_MAX};
 
 use crate::Verdict;
 use crate::draw::{Draw, Script};

@@ -29,10 +29,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{PeerId, Round};
+use zipnet_link::committee::members::NoRemoval;
 use zipnet_link::config::parse_peer;
 use zipnet_link::control::Handle;
 use zipnet_link::status::View;
-use zipnet_node::server::members::{NoRemoval, ServerState};
+use zipnet_node::server::members::ServerState;
 use zipnet_transport::network::DEAD_AFTER;
 use zipnet_transport::socket::Socket;
 

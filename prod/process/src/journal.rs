@@ -20,7 +20,7 @@ use zipnet_facts::{Account, Fact, Level};
 use zipnet_link::config::{Config, Format};
 use zipnet_link::control::Handle;
 use zipnet_reports_format::audit_log::Header;
-use zipnet_world::world::random;
+use zipnet_transport::system::random;
 
 use self::repeats::Repeats;
 use crate::audit_log::{self, AuditLog};

@@ -14,18 +14,19 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::{ExitCode, Fact};
 use zipnet_link::config::{Config, ConfigError, Part};
+use zipnet_link::connection::transport::{Address, Link as _};
 use zipnet_link::control::{Controls, Exit, Handle};
 use zipnet_link::event::Event;
 use zipnet_link::host::is_disk_full;
 use zipnet_node::metrics::{BuildInfo, Metrics};
-use zipnet_node::world::{Address, Link as _};
 use zipnet_transport::attestation::Trust;
 use zipnet_transport::network::{FAREWELL, QuicLink, Unanswered};
 use zipnet_transport::shared_reading::Sharing;
+use zipnet_transport::startup::StartupError;
 use zipnet_transport::{addresses, archive, environment, platform};
 use zipnet_world::derivation;
 use zipnet_world::disk::{Folder, KEPT};
-use zipnet_world::ground::{Ground, GroundError};
+use zipnet_world::ground::Ground;
 use zipnet_world::migration::{MigrationError, Plan};
 use zipnet_world::world::{RealWorld, run as run_node};
 
@@ -221,8 +222,8 @@ impl NoStart {
     }
 }
 
-impl From<GroundError> for NoStart {
-    fn from(refusal: GroundError) -> Self {
+impl From<StartupError> for NoStart {
+    fn from(refusal: StartupError) -> Self {
         let code = if refusal.is_config() { ExitCode::Config } else { ExitCode::Failed };
         Self::new(code, refusal.to_string())
     }

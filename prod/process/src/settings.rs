@@ -11,8 +11,7 @@ use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds, PROXY};
 use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_link::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
-pub use zipnet_transport::settings::Origin;
-use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
+use zipnet_transport::settings::{CONFIG, Origin, Sources, UnreadableFile, read_named_files};
 
 use crate::allow_list::Source;
 use crate::flags::variables;

@@ -5,7 +5,7 @@ use zipnet_link::config::parse_peer;
 
 /// A random 256-bit secret as hexadecimal digits, with a newline.
 pub(super) fn fresh_secret() -> String {
-    format!("{}\n", hex::encode(zipnet_world::world::random()))
+    format!("{}\n", hex::encode(zipnet_transport::system::random()))
 }
 
 /// The identity of a secret that has 64 hexadecimal digits.

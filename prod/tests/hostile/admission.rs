@@ -12,9 +12,9 @@ use zipnet_core::types::id::{Role, Round};
 use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{self, compact};
 use zipnet_link::connection::frame::{FRAME_BYTES_MAX, Frame, Refusal};
+use zipnet_link::connection::gossip::book::PeerEntry;
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError};
 use zipnet_node::consensus::codec::{self, Request};
-use zipnet_node::gossip::book::PeerEntry;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
 use zipnet_transport::network::QuicConnection;
 
 use super::{counted, invented, memory, rubbish, wait_counted};

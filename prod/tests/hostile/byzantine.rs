@@ -17,7 +17,7 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 
 use super::{counted, finalized, wait_counted};
 use crate::support::attacker::{Attacker, address, identity, say};

@@ -11,7 +11,7 @@ use zipnet_core::types::id::{Role, Round};
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_link::connection::frame::{Frame, Refusal};
-use zipnet_node::world::{Address, Channel, Connection, Link};
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link};
 use zipnet_transport::network::QuicConnection;
 
 use super::byzantine::join_as_member;

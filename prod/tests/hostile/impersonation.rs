@@ -14,7 +14,7 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Message, RosterServer};
 use zipnet_facts::ExitCode;
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::world::{Address, Channel, Connection, Link};
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link};
 
 use super::{finalized, wait_counted};
 use crate::support::attacker::{Attacker, address, hear, say};

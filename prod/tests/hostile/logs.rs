@@ -15,12 +15,12 @@ use zipnet_core::wire::message::Command;
 use zipnet_link::config::{Build, parse_peer};
 use zipnet_link::connection::admit::{Present, YIELDS_MAX};
 use zipnet_link::connection::frame::Frame;
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link};
 use zipnet_node::consensus::codec::{self, Request};
 use zipnet_node::consensus::types::{
     Entry, LogId as EntryId, Membership, Payload, SnapshotMeta, StoredMembership, Vote,
 };
 use zipnet_node::consensus::{self, NodeId};
-use zipnet_node::world::{Address, Channel, Connection, Link};
 use zipnet_transport::network::QuicConnection;
 
 use super::{all_keep_their_log, assert_unharmed, counted, hello_about_a_log, wait_counted};

@@ -15,10 +15,10 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_facts::ExitCode;
+use zipnet_link::connection::transport::Channel;
 use zipnet_link::event::Event;
 use zipnet_node::consensus::codec::{self, Frame, Reply, Request};
 use zipnet_node::consensus::types::{Payload, Vote};
-use zipnet_node::world::Channel;
 
 use crate::support::PATIENCE;
 use crate::support::attacker::identity;

@@ -11,7 +11,7 @@ use zipnet_core::types::id::{Digest, Role, StoreId, UNIVERSE, UniqueId};
 use zipnet_link::config::Build;
 use zipnet_link::connection::admit::{Own, Present};
 use zipnet_link::connection::frame::{Frame, Hello, Refusal};
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError};
 use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
 
 use super::{NAME, Node, PATIENCE, secret_of};

@@ -11,8 +11,8 @@ use std::time::Duration;
 use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use tempfile::TempDir;
-use zipnet_prod::tdx::platform::kernel::REPORTS;
 use zipnet_tdx::measurement::ReportData;
+use zipnet_transport::platform::kernel::REPORTS;
 
 use super::disk::lock;
 

@@ -7,9 +7,8 @@ mod writer;
 use std::path::Path;
 
 use zipnet_link::config::{Config, Part};
-pub use zipnet_reader::Retention;
 pub use zipnet_reader::layout::INDEX;
-use zipnet_reader::{NodeArchive, Store};
+use zipnet_reader::{NodeArchive, Retention, Store};
 
 pub use self::folder::Folder;
 pub use self::source::Source;

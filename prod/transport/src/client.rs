@@ -12,7 +12,7 @@ use zipnet_facts::{ExitCode, Fact};
 use zipnet_link::config::descriptor::STATEMENTS_FILE;
 use zipnet_link::config::{Config, Derivations, Part};
 use zipnet_link::connection::admit::edition;
-use zipnet_link::control::{Exit, Handle, Output};
+use zipnet_link::control::{Consumer, Exit, Handle, Output};
 use zipnet_link::event::Event;
 use zipnet_link::host::{Host, is_disk_full};
 use zipnet_link::{drivers::client, drivers::reader, state_files::remembered};
@@ -38,7 +38,7 @@ pub struct Embedded {
     pub warnings: Vec<String>,
     folder: Option<StateFolder>,
     criteria: Option<Criteria>,
-    consumer: Option<Arc<dyn reader::Consumer>>,
+    consumer: Option<Arc<dyn Consumer>>,
 }
 
 impl Embedded {
@@ -115,7 +115,7 @@ impl Embedded {
 
     /// Has a reader pass its records on to this consumer. A client then reads too.
     #[must_use]
-    pub fn read_with(self, consumer: Arc<dyn reader::Consumer>) -> Self {
+    pub fn read_with(self, consumer: Arc<dyn Consumer>) -> Self {
         Self { consumer: Some(consumer), ..self }
     }
 

@@ -13,8 +13,7 @@ use redb::backends::FileBackend;
 use zipnet_node::node::DATABASES;
 use zipnet_node::world::Disk;
 use zipnet_transport::archive::{HISTORY, INDEX};
-pub use zipnet_transport::folder::{FolderError, LEGACY_IDS, OWN, PORT};
-use zipnet_transport::folder::{LOCK, StateFolder, UNFINISHED, sync};
+use zipnet_transport::folder::{FolderError, LEGACY_IDS, LOCK, OWN, PORT, StateFolder, UNFINISHED, sync};
 
 use crate::counted::Counted;
 

@@ -7,10 +7,10 @@ use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
 use zipnet_link::config::{Config, is_wildcard};
-use zipnet_node::world::{Address, Link};
+use zipnet_link::connection::transport::{Address, Link};
 use zipnet_transport::attestation::{Criteria, Trust};
 use zipnet_transport::network::QuicLink;
-pub use zipnet_transport::startup::StartupError as GroundError;
+use zipnet_transport::startup::StartupError;
 use zipnet_transport::startup::{Prepared, open_link};
 
 use crate::derivation;
@@ -74,7 +74,7 @@ impl Resolved {
         config: Config,
         environment: &BTreeMap<String, String>,
         trust: Trust,
-    ) -> Result<Self, GroundError> {
+    ) -> Result<Self, StartupError> {
         let Prepared { config, identity, path, criteria, derivation_warnings } =
             Prepared::new(config, environment, trust, derivation::owner)?;
         Ok(Self { config, identity, path: path?, criteria, derivation_warnings })
@@ -92,12 +92,12 @@ impl Ground {
         config: Config,
         environment: &BTreeMap<String, String>,
         trust: Trust,
-    ) -> Result<Self, GroundError> {
+    ) -> Result<Self, StartupError> {
         let drawn = config.secret.is_none();
         let Resolved { mut config, identity, path, criteria, derivation_warnings } =
             Resolved::of(config, environment, trust)?;
         let me = identity.peer();
-        let folder = Folder::open(&path).map_err(GroundError::Folder)?;
+        let folder = Folder::open(&path).map_err(StartupError::Folder)?;
         let passing = Passing((drawn && config.state_dir.is_none()).then_some(path));
         match open_link(&mut config, &identity, Some(folder.path()), Some(&folder)) {
             Ok(link) => Ok(Self { config, folder, link, me, passing, criteria, derivation_warnings }),

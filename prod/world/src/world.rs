@@ -16,8 +16,7 @@ use zipnet_node::world::{Disk, World};
 use zipnet_transport::clock::Clock;
 use zipnet_transport::network::QuicLink;
 use zipnet_transport::runtime::Runtime;
-use zipnet_transport::system;
-pub use zipnet_transport::system::random;
+use zipnet_transport::system::{self, random};
 
 use crate::disk::Folder;
 

@@ -9,7 +9,7 @@ use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::types::id::UniqueId;
 use zipnet_core::wire::MESSAGE_BYTES_MAX;
 use zipnet_link::connection::frame::FRAME_BYTES_MAX;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError, Violation};
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError, Violation};
 use zipnet_transport::network::framing::{channel_byte, header};
 use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
 

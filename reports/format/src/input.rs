@@ -11,7 +11,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::error::Category;
 use zipnet_facts::text::decode;
-pub use zipnet_input::{MIB, link_target, text};
+pub use zipnet_input::{MIB, text};
 
 /// The longest line that [`lines`] accepts.
 const LINE_BYTES_MAX: u64 = 64 * MIB;

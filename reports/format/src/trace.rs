@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Read, Write};
 use serde::{Deserialize, Serialize};
 
 use crate::blocks;
-pub use crate::blocks::{Damage, Flaw};
+use crate::blocks::{Damage, Flaw};
 use crate::run::LineError;
 use crate::{Build, RunResult};
 

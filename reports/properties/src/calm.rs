@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use litemap::LiteMap;
 use zipnet_core::client;
-use zipnet_core::machine::{Abandonment, Outcome, RequestId};
+use zipnet_core::committee::Abandonment;
+use zipnet_core::machine::{Outcome, RequestId};
 use zipnet_core::step::{Input, Step};
 use zipnet_core::types::id::{Role, Round};
 use zipnet_core::types::refused::Refused;

@@ -8,7 +8,7 @@ mod signatures;
 use core::time::Duration;
 
 use litemap::LiteMap;
-use zipnet_core::machine::Abandonment;
+use zipnet_core::committee::Abandonment;
 use zipnet_core::types::id::{Digest, PeerId, Role, Round};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;

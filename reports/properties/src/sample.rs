@@ -15,8 +15,9 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_core::types::time::Time;
-use zipnet_core::wire::message::{Bundle, ClientSet, Envelope, Header, Previous, Record, RosterServer};
-use zipnet_core::wire::series::Repeat;
+use zipnet_core::wire::message::{
+    Bundle, ClientSet, Envelope, Header, Previous, Record, Repeat, RosterServer,
+};
 use zipnet_core::{client, server, wire::broadcast};
 use zipnet_facts::variable::{COMMITTEE_SECRET, INSTANCE, SECRET};
 use zipnet_facts::{Fact, RoundEnd};

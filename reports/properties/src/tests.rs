@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zipnet_core::machine::Abandonment;
+use zipnet_core::committee::Abandonment;
 use zipnet_core::types::id::{Digest, LogId, Role, Round, StoreId};
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;

@@ -5,11 +5,11 @@
 //! began.
 
 use zipnet_facts::Level;
+use zipnet_reports_format::effect::Effect;
 use zipnet_reports_format::words::printable;
 use zipnet_reports_format::{Failure, Verdict};
 
 use super::{Event, Events};
-use crate::effect::Effect;
 
 /// The event that says most about a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,8 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use maud::{DOCTYPE, Html, html};
 use sha2::{Digest as _, Sha256};
 use zipnet_reports_format::sweep::{Line, Measured, ScenarioResult, Seen, SweepResult};
-use zipnet_reports_format::words::{amount, markdown, markdown_code, printable};
-pub use zipnet_reports_format::words::{counted, counted_len, time};
+use zipnet_reports_format::words::{amount, counted, counted_len, markdown, markdown_code, printable, time};
 use zipnet_reports_format::{Failure, NOTHING_LEFT_BEHIND, RunResult, Seconds, StepOutcome, Verdict};
 
 use crate::events::{Events, Focus};

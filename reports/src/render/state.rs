@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Fact;
+use zipnet_reports_format::effect::Effect;
 use zipnet_reports_format::words::{shortened, with_names};
 
-use crate::effect::Effect;
 use crate::events::{Event, Events};
 
 const LETTERS_MAX: usize = 200;

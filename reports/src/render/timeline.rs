@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_facts::Fact;
+use zipnet_reports_format::effect::Effect;
 use zipnet_reports_format::trace::DISK_IS_SOUND;
 use zipnet_reports_format::words::printable;
 
-use crate::effect::{Decoded, Effect, Milestone};
+use crate::effect::{Decoded, Milestone};
 use crate::events::{Event, Events};
 
 /// A period between two events, such as a step, a round or a fault.

@@ -17,11 +17,11 @@ use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{AnnouncedState, Announcement, Command, Disclaimer, Header, Message};
 use zipnet_link::connection::frame;
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::consensus::codec::{Ballot, Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{
     Command as Bytecode, Entry, LogId, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };
-use zipnet_node::world::Channel;
 
 use super::overheard::{Heard, Opened, Overheard};
 use super::parts::protocol;

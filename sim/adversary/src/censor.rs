@@ -7,7 +7,7 @@ use litemap::LiteMap;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::random::Random;
 
 use super::parts::protocol;

@@ -16,11 +16,10 @@ use zipnet_core::wire;
 use zipnet_core::wire::broadcast::Contents;
 use zipnet_core::wire::message::{
     AnnouncedState, Announcement, Bundle, Header, HeaderSignature, LiveHeader, Message, Previous, Proof,
-    Record, RecordSignature, RosterServer,
+    Record, RecordSignature, Repeat, RosterServer,
 };
 use zipnet_core::wire::registry::ClientRegistry;
-use zipnet_core::wire::series::Repeat;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::random::Random;
 
 use super::forger::spoil;

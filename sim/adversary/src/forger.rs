@@ -19,9 +19,9 @@ use zipnet_core::wire::message::{
     AnnouncedState, Announcement, Command, LiveHeader, Message, Record, RecordSignature, RosterServer,
     Testimony,
 };
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::consensus::codec::{Frame, Request};
 use zipnet_node::consensus::types::{LogId, Membership, SnapshotMeta, StoredMembership};
-use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
 use super::parts::{coded_broadcast, unsigned_aborts};

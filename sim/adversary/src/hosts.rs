@@ -14,7 +14,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Disclaimer, Message, Record, RecordSignature};
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 
 use super::parts::protocol;
 use super::ring::Ring;

@@ -92,9 +92,8 @@ mod tests {
     use zipnet_core::layout::coded::{Code, LotRange};
     use zipnet_core::layout::params::RoundParams;
     use zipnet_core::types::id::Digest;
-    use zipnet_core::wire::message::{Floors, Header};
+    use zipnet_core::wire::message::{Floors, Header, Repeat};
     use zipnet_core::wire::registry::ClientRegistry;
-    use zipnet_core::wire::series::Repeat;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use zipnet_core::types::id::Digest;
 use zipnet_link::connection::frame::Frame;
 use zipnet_link::connection::offer::{DESCRIPTION_LEN_MAX, Offer, Revision};
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 
 /// An offer to send beside this message. A message of the protocol shows that the link is up, and its kind varies the offer.
 pub(crate) fn forged(channel: Channel, message: &[u8]) -> Option<(Channel, Bytes)> {

@@ -7,7 +7,7 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::wire::message::{Disclaimer, Header, Message, RosterServer};
 use zipnet_core::wire::{self, broadcast};
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::random::Random;
 
 /// A protocol message, ready to be sent.

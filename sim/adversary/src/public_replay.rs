@@ -9,7 +9,7 @@ use zipnet_core::types::refused::Refused;
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Approval, Bundle, Command, LiveHeader, Message};
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::util::lock;

@@ -7,9 +7,9 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Command, Message};
 use zipnet_link::connection::frame::Frame as LinkFrame;
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::consensus::codec::{Frame, Request, decode_frame};
 use zipnet_node::consensus::types::Payload;
-use zipnet_node::world::Channel;
 use zipnet_sim_world::random::Random;
 
 use super::parts::{frame, remember, seeded_by};

@@ -16,7 +16,7 @@ mod snapshots;
 use bytes::Bytes;
 use zipnet_core::committee;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 

@@ -5,8 +5,7 @@ use zipnet_core::layout::coded::{self, ENTRIES_MAX, Entry, LotRange, PIECES_MAX}
 use zipnet_core::signatures::signed::Signed as _;
 use zipnet_core::types::id::{Digest, PeerId, Round};
 use zipnet_core::wire;
-use zipnet_core::wire::message::{Envelope, Header, LiveHeader, Message, Proof};
-use zipnet_core::wire::series::Repeat;
+use zipnet_core::wire::message::{Envelope, Header, LiveHeader, Message, Proof, Repeat};
 use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 

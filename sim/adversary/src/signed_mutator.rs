@@ -11,7 +11,7 @@ use zipnet_core::wire::message::{
     Aggregate, AnnouncedState, Announcement, Approval, Bundle, ClientBatch, ClientRefusal, Command, Floors,
     Header, HeaderSignature, Message, Testimony,
 };
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::random::Random;
 
 use super::mutation::Mutator;

@@ -19,9 +19,9 @@ use zipnet_core::wire::message::{
     ClientBatch, Header, HeaderSignature, LiveHeader, Message, Record, RecordSignature, RosterServer,
 };
 use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
+use zipnet_link::connection::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
+use zipnet_link::connection::transport::{Address, Channel};
 use zipnet_node::consensus::codec::{self, Reply};
-use zipnet_node::gossip::book::{ENTRIES_LEN_MAX, PeerEntry};
-use zipnet_node::world::{Address, Channel};
 use zipnet_scenarios_values::words::Deviation;
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::lock;

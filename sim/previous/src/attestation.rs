@@ -3,9 +3,8 @@
 use std::sync::Arc;
 
 use old_node::attestation as old;
-use zipnet_link::connection::attestation::{
-    Attestation, Clearance, Clock, Edition, Gate, Platform, Rejection, Shows,
-};
+use zipnet_core::signatures::attestation::{Clearance, Clock, Edition, Gate, Rejection};
+use zipnet_link::connection::attestation::{Attestation, Platform, Shows};
 
 use crate::Old;
 

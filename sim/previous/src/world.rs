@@ -10,8 +10,9 @@ use old_node::event::{Event, Observer};
 use old_node::world as old;
 use redb::StorageBackend as _;
 use zipnet_core::step::Step;
+use zipnet_link::connection::transport::{self, Connection as _, Link as _};
 use zipnet_node::event::Observer as _;
-use zipnet_node::world::{self as new, Connection as _, Disk as _, Link as _, World as _};
+use zipnet_node::world::{Disk as _, World as _};
 use zipnet_sim_world::SimWorld;
 use zipnet_sim_world::disk::{SimBackend, SimDisk};
 use zipnet_sim_world::network::{SimConnection, SimLink};
@@ -84,13 +85,13 @@ impl Observer for World {
     }
 }
 
-const fn link_error(error: new::LinkError) -> old::LinkError {
+const fn link_error(error: transport::LinkError) -> old::LinkError {
     match error {
-        new::LinkError::Full => old::LinkError::Full,
-        new::LinkError::Closed(code) => old::LinkError::Closed(code),
-        new::LinkError::Unreachable => old::LinkError::Unreachable,
-        new::LinkError::TooLarge => old::LinkError::TooLarge,
-        new::LinkError::Violation(violation) => old::LinkError::Violation(
+        transport::LinkError::Full => old::LinkError::Full,
+        transport::LinkError::Closed(code) => old::LinkError::Closed(code),
+        transport::LinkError::Unreachable => old::LinkError::Unreachable,
+        transport::LinkError::TooLarge => old::LinkError::TooLarge,
+        transport::LinkError::Violation(violation) => old::LinkError::Violation(
             convert!(violation, new => old, Violation: TooLong, NoChannel, CutOff, SecondStream),
         ),
     }
@@ -104,7 +105,7 @@ impl old::Link for Old<SimLink> {
     }
 
     async fn dial(&self, address: &old::Address) -> Result<Self::Connection, old::LinkError> {
-        self.0.dial(&new::Address(address.0.clone())).await.map(Old).map_err(link_error)
+        self.0.dial(&transport::Address(address.0.clone())).await.map(Old).map_err(link_error)
     }
 
     async fn accept(&self) -> Result<Self::Connection, old::LinkError> {

@@ -9,7 +9,7 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::wire::abridged::{self, Rosters};
 use zipnet_core::wire::compact;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::util::lock;
 

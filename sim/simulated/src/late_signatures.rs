@@ -10,7 +10,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire;
 use zipnet_core::wire::message::{Command, Message};
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::{SimRuntime, now};

@@ -10,7 +10,7 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_link::connection::download::Chunk;
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_properties::access::Access;
 use zipnet_properties::authenticity::{MARK, Traffic};
 use zipnet_properties::{Fault, Internal, Seen};

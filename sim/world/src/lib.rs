@@ -15,9 +15,10 @@ use zipnet_core::step::Step;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_facts::Fact;
+use zipnet_link::connection::transport::Address;
 use zipnet_link::event::Event;
 use zipnet_node::event::Observer;
-use zipnet_node::world::{Address, World};
+use zipnet_node::world::World;
 
 use self::chain::{Kind, NodeIndex, Recorder, View};
 use self::chance::Chance;

@@ -28,7 +28,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::route::Route;
-use zipnet_node::world::{Address, Channel};
+use zipnet_link::connection::transport::{Address, Channel};
 use zipnet_scenarios_values::words;
 
 use crate::chain::{NodeIndex, Recorder};

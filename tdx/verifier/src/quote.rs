@@ -1,7 +1,7 @@
 //! Parses the binary format of a TDX quote. No signature is checked here, so every field may be attacker-controlled.
 
 use dcap_qvl::intel::parse_pck_extension;
-pub use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
+use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 
 use crate::certificate;
 use crate::measurement::{Fmspc, Measurement, Platform, ReportData};

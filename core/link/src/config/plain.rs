@@ -1,7 +1,7 @@
 //! Checks for text that is ambiguous or unsafe to echo. A secret may have been pasted into any value.
 
 use zipnet_facts::VARIABLES;
-pub use zipnet_facts::untrusted::is_hidden;
+use zipnet_facts::untrusted::is_hidden;
 
 /// Whether a text has the form of a variable name, so that echoing it cannot leak a misplaced secret.
 #[must_use]

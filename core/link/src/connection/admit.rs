@@ -24,11 +24,12 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::Refusal;
 
 pub use self::admission::Admission;
-pub use self::duplicates::{Arrival, ConnectionId, Duplicates, Order};
+pub use self::duplicates::{Arrival, Duplicates, Order};
 use self::evidence::{Asks, Judged};
 pub use self::hello::{Own, Present, judge_hello};
 pub use self::logs::{LogView, Verdict, YIELDS_MAX, two_logs};
 use crate::connection::frame::Hello;
+pub use crate::connection::transport::ConnectionId;
 
 /// A hello that has passed the synchronous checks. Only [`hear`] creates one.
 #[derive(Debug)]

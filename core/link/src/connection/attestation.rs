@@ -7,7 +7,7 @@ use core::future::Future;
 use core::pin::Pin;
 use std::sync::Arc;
 
-pub use zipnet_core::signatures::attestation::{Clearance, Clock, Edition, Gate, Rejection};
+use zipnet_core::signatures::attestation::Gate;
 
 use crate::connection::admit::evidence::Asks;
 

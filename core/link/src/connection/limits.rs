@@ -14,8 +14,7 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 
 pub use self::pending::{PATIENCE, PendingHandshakes, Progress, TurnedAway};
-use crate::connection::transport::ConnectionId;
-pub use crate::connection::transport::Origin;
+use crate::connection::transport::{ConnectionId, Origin};
 
 /// The limit on inbound connections.
 pub const CONNECTIONS_MAX: usize = 16_384;

@@ -13,6 +13,7 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_link::config::descriptor::parse_history;
 use zipnet_link::connection::download::{Chunk, INDEX, LISTING, Range};
+use zipnet_link::connection::transport::Channel;
 use zipnet_link::control::{Archive, FillPlan, SweepReport};
 use zipnet_link::endpoint::Mailbox;
 use zipnet_link::event::Event;
@@ -26,7 +27,6 @@ use super::listing::{LISTING_AGE_MAX, Listing};
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::services::downloads::{self, Downloads};
-use crate::world::Channel;
 
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 const _: () = assert!(SWEEP_INTERVAL.as_secs() < LISTING_AGE_MAX.as_secs());

@@ -8,9 +8,9 @@ use std::io;
 use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 use zipnet_core::aggregator::TrustedServers;
 use zipnet_core::types::id::{PeerId, UniqueId};
+use zipnet_link::committee::consensus::Fault;
 use zipnet_link::event::Event;
 
-use crate::consensus::Fault;
 use crate::event::Observer;
 use crate::integrity::{self, existing_table};
 use crate::world::{Disk, World, on_disk};

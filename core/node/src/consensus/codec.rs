@@ -14,7 +14,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use zipnet_core::layout::params::VECTOR_BYTES_MAX;
 use zipnet_core::types::id::RaftId;
 use zipnet_core::wire::{SERVERS_MAX, append, is_canonical};
-pub use zipnet_link::committee::consensus::{FORMAT, MEMBERS_MAX, Malformed};
+use zipnet_link::committee::consensus::{FORMAT, MEMBERS_MAX, Malformed};
 
 use super::types::{
     Command, Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term,

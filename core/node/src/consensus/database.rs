@@ -12,10 +12,11 @@ use redb::{
     WriteTransaction,
 };
 use zipnet_core::types::id::RaftId;
+use zipnet_link::committee::consensus::{FORMAT, Fault, Malformed};
 
-use super::codec::{self, FORMAT, Malformed};
+use super::codec::{self};
 use super::types::Entry;
-use super::{Event, Fault, OnEvent, OpenError};
+use super::{Event, OnEvent, OpenError};
 use crate::integrity;
 use crate::world::{Disk, World};
 use zipnet_link::host::lock;

@@ -14,13 +14,14 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft_rt::AsyncRuntime;
 use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransaction};
 use zipnet_core::types::id::{Digest, RaftId};
+use zipnet_link::committee::consensus::{Fault, Malformed, Members};
 
-use super::codec::{self, Malformed};
+use super::codec::{self};
 use super::compaction::Growth;
 use super::database::{Database, META, meta};
 use super::storage::{LogStore, Lost};
-use super::types::{Command, LogId, Members, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
-use super::{Event, Fault, OnEvent, OpenError};
+use super::types::{Command, LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, Types, term};
+use super::{Event, OnEvent, OpenError};
 use crate::integrity::existing_table;
 use crate::world::World;
 use zipnet_link::host::lock;

@@ -21,6 +21,7 @@ use futures_util::lock::Mutex as AsyncMutex;
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::types::id::RaftId;
 use zipnet_link::config::tuning::{Tuning, count};
+use zipnet_link::connection::transport::{Channel, LinkError};
 use zipnet_link::host::lock;
 
 pub(super) use self::adapter::Network;
@@ -29,7 +30,7 @@ use super::codec::{Reply, Request};
 use super::machine::MachineStore;
 use super::types::{LogId, Types, Vote, term};
 use super::validation::AcceptedSenders;
-use crate::world::{Channel, LinkError, World};
+use crate::world::World;
 
 /// openraft abandons a heartbeat request after this many heartbeat intervals.
 pub(super) const HEARTBEAT_TIMEOUT: u32 = 6;

@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use redb::{ReadOnlyDatabase, ReadTransaction, ReadableDatabase, ReadableTable as _};
 use zipnet_core::types::id::RaftId;
+use zipnet_link::committee::consensus::Members;
 
 use super::OpenError;
 use super::codec;
 use super::database::{META, is_kind, meta, open_file, stored_entry};
 use super::machine::{FILE as MACHINE_FILE, covered, newest};
 use super::storage::{COMMITTED, FILE as LOG_FILE, LOG, VOTE};
-use super::types::{Command, Members, Membership, Payload};
+use super::types::{Command, Membership, Payload};
 use crate::integrity::existing_table;
 use crate::world::Disk;
 

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use openraft::vote::RaftLeaderId;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
-pub use zipnet_link::committee::consensus::Members;
 
 /// Binds openraft to this crate's types, on the runtime `R`.
 pub struct Types<R>(PhantomData<fn() -> R>);

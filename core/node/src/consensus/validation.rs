@@ -50,7 +50,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::{PeerId, RaftId};
-pub use zipnet_link::committee::consensus::Refusal;
+use zipnet_link::committee::consensus::Refusal;
 
 use super::codec::{Ballot, COUNTER_END, Reply, Request};
 use super::types::{Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote, term};

@@ -26,7 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::types::id::{GroupId, PeerId, RaftId, StoreId};
-pub use zipnet_link::committee::founding::{MAJORITY_LOST, Step, explain, is_majority_lost};
+use zipnet_link::committee::founding::{Step, is_majority_lost};
 use zipnet_link::config::parse_peer;
 
 use crate::server::members::majority;
@@ -195,6 +195,8 @@ pub fn step(sight: &Sight) -> Step {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_link::committee::founding::explain;
+
     use super::*;
     use crate::sample::{peer, raft};
 

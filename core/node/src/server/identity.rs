@@ -7,9 +7,10 @@ use redb::{Database, ReadableDatabase, ReadableTable as _, TableDefinition};
 use zipnet_core::committee::first_snapshot;
 use zipnet_core::types::id::{GroupId, PeerId, RaftId, StoreId};
 use zipnet_facts::ExitCode;
+use zipnet_link::committee::consensus::Fault;
 
 use crate::consensus::recording::{self, Voters};
-use crate::consensus::{Fault, LOG_FILE, MACHINE_FILE, OpenError, stored};
+use crate::consensus::{LOG_FILE, MACHINE_FILE, OpenError, stored};
 use crate::integrity::{self, existing_table};
 use crate::server::founding::{self, Former, Inherited};
 use crate::server::kept::{Kept, OF_A_LOG, Reason};
@@ -352,9 +353,10 @@ fn failed(error: impl Into<redb::Error>) -> StoreError {
 #[cfg(test)]
 mod tests {
     use openraft::entry::RaftEntry;
+    use zipnet_link::committee::consensus::FORMAT as LOG_FORMAT;
 
     use super::*;
-    use crate::consensus::codec::{FORMAT as LOG_FORMAT, encode_entry, encode_node};
+    use crate::consensus::codec::{encode_entry, encode_node};
     use crate::consensus::types::{Entry, LogId, Membership, NodeId, Payload};
     use crate::memory::Folder;
     use crate::sample::{peer, raft};

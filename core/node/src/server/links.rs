@@ -15,6 +15,7 @@ use zipnet_link::config::PeerAddress;
 use zipnet_link::connection::admit::evidence::{Question, process};
 use zipnet_link::connection::admit::{ConnectionId, LogView, Present, Verdict, YIELDS_MAX, two_logs};
 use zipnet_link::connection::frame::{Farewell, Frame, Hello, Refusal};
+use zipnet_link::connection::transport::{Channel, Connection, LinkError};
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Handshake, Peers};
 use zipnet_link::endpoint::{Entry, Gone, Linked};
 use zipnet_link::event::Event;
@@ -26,7 +27,6 @@ use crate::consensus::Transport;
 use crate::event::Observer;
 use crate::host::{Node, NodeHost};
 use crate::services::quotes;
-use crate::world::{Channel, Connection, LinkError};
 
 /// After this much uptime, a server has learned the address of every other server that has one.
 const ADDRESSES_KNOWN: Duration = Duration::from_secs(10);

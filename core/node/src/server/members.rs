@@ -7,9 +7,8 @@
 pub mod plan;
 pub mod reach;
 
-pub use zipnet_link::committee::members::{NoRemoval, Removal, WhyNot, may_retire, removal};
+pub use zipnet_link::committee::members::{ServerState, cut_links, majority};
 
 pub(crate) use self::plan::CAUGHT_UP_LAG;
-pub use self::plan::{Membership, ServerState, majority, membership_plan};
-pub use self::reach::cut_links;
+pub use self::plan::{Membership, membership_plan};
 pub(crate) use self::reach::farther_reaching;

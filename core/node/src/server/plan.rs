@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::committee::members::may_retire;
 use zipnet_link::status::{ServerView, View};
 
-use crate::server::members::{majority, may_retire};
+use crate::server::members::majority;
 
 /// An operation that the operator is considering.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use zipnet_core::checks::Checks;
 use zipnet_core::types::id::{LogId, PeerId, RaftId};
 use zipnet_core::types::time::Time;
+use zipnet_link::committee::founding::{Step, explain};
 use zipnet_link::connection::admit::YIELDS_MAX;
 use zipnet_link::endpoint::BACKOFF_MAX;
 use zipnet_link::event::Event;
@@ -17,7 +18,7 @@ use crate::consensus::codec::{Frame, decode_frame};
 use crate::consensus::validation::SenderRole;
 use crate::event::Observer;
 use crate::host::Node;
-use crate::server::founding::{PATIENCE, Sight, Step, explain, step};
+use crate::server::founding::{PATIENCE, Sight, step};
 
 const _: () = assert!(BACKOFF_MAX.as_secs() < PATIENCE.as_secs(), "a redial comes before the warning");
 

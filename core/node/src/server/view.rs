@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::committee;
+use zipnet_core::committee::Abandonment;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::Abandonment;
 use zipnet_core::server::{LATE, Server};
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_core::types::time::Time;

@@ -11,12 +11,12 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt, RaftSt
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::RaftId;
 use zipnet_link::config::tuning::Tuning;
+use zipnet_link::connection::transport::{Channel, LinkError};
 use zipnet_link::host::lock;
 use zipnet_node::consensus::types::{Entry, LogId, Payload, Vote};
 use zipnet_node::consensus::{
     Command, Consensus, CorruptSnapshot, LogStore, Machine, MachineStore, Members, NodeId, Source, Transport,
 };
-use zipnet_node::world::{Channel, LinkError};
 
 use super::hostile::Random;
 use super::world::Memory;

@@ -66,7 +66,7 @@ mod tests {
     use crate::checks::Strict;
     use crate::committee::tests::cast::{Stage, Step};
     use crate::layout::coded::LotRange;
-    use crate::wire::series::Repeat;
+    use crate::wire::message::Repeat;
 
     #[test]
     fn a_path_holds_for_a_whole_series() {

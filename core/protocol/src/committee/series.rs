@@ -16,9 +16,9 @@ use crate::types::bitmap::Bitmap;
 use crate::types::id::Digest;
 use crate::types::refused::Refused;
 use crate::wire::broadcast;
-use crate::wire::message::{Header, RosterServer};
+use crate::wire::message::{Header, Repeat, RosterServer};
 use crate::wire::registry::ClientRegistry;
-use crate::wire::series::{Repeat, Schedule};
+use crate::wire::series::Schedule;
 
 /// A series that still has undelivered lots.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use super::{Abandoned, HeldRegistrations, LATE, Server, Want, kind};
 use crate::checks::{Check, Checks};
-use crate::committee::Transition;
-use crate::machine::{Abandonment, Outbox, Report};
+use crate::committee::{Abandonment, Transition};
+use crate::machine::{Outbox, Report};
 use crate::signatures::countersign::Request;
 use crate::types::id::{Digest, PeerId, Round};
 use crate::types::refused::Refused;

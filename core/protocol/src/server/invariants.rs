@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use super::{Abandoned, Server, Want, membership};
 use crate::checks::{Check, Checks};
+use crate::committee::Abandonment;
 use crate::crypto::pad::PadParty;
-use crate::machine::Abandonment;
 use crate::types::time::Time;
 use crate::wire::registry::ClientRegistry;
 

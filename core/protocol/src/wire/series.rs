@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::layout::coded::{Code, Decoded, ENTRIES_MAX, Entry, LotRange, PIECES_MAX};
 use crate::wire::message::Header;
-pub use crate::wire::message::Repeat;
 
 /// The maximum number of repeats in a series.
 pub const REPEATS_MAX: u8 = 16;

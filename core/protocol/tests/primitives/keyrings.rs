@@ -15,9 +15,10 @@ use zipnet_core::layout::slot::{Payload, SlotContent, read_slots};
 use zipnet_core::machine::{Done, Job};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Counter, Digest, Epoch, GroupId, LogId, PeerId, Role, Round, UniqueId};
-use zipnet_core::wire::message::{AnnouncedState, Bundle, Envelope, Floors, Header, Partial, RosterServer};
+use zipnet_core::wire::message::{
+    AnnouncedState, Bundle, Envelope, Floors, Header, Partial, Repeat, RosterServer,
+};
 use zipnet_core::wire::registry::ClientRegistry;
-use zipnet_core::wire::series::Repeat;
 
 use super::sample::{self, ROUND};
 use super::signatures::{is_signed, is_signed_by};

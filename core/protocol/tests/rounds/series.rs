@@ -9,8 +9,7 @@ use zipnet_core::signatures::signed::Signed;
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{Status, Verdict};
-use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Turnout};
-use zipnet_core::wire::series::Repeat;
+use zipnet_core::wire::message::{Header, HeaderSignature, LiveHeader, Repeat, Turnout};
 
 use super::*;
 

@@ -9,14 +9,16 @@ use nix::unistd::{AccessFlags, access};
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::ExitCode;
 use zipnet_link::config::{Config, Part};
+use zipnet_link::connection::transport::Address;
 use zipnet_link::status::Status;
 use zipnet_node::server::kept::{self, Kept, Reason};
-use zipnet_node::world::Address;
 use zipnet_transport::attestation::Trust;
+use zipnet_transport::folder::{FolderError, PORT};
+use zipnet_transport::startup::StartupError;
 use zipnet_transport::startup::proxy_of;
 use zipnet_transport::{addresses, network};
-use zipnet_world::disk::{Folder, FolderError, PORT};
-use zipnet_world::ground::{GroundError, Resolved, guess_warning};
+use zipnet_world::disk::Folder;
+use zipnet_world::ground::{Resolved, guess_warning};
 use zipnet_world::migration::{Plan, owner};
 
 use super::NoStart;
@@ -41,11 +43,11 @@ pub(super) async fn run(
         Resolved::of(config, environment, trust.clone())?;
     derivation_warnings.iter().for_each(warn);
     let me = identity.peer();
-    let unusable = |reason| GroundError::Folder(FolderError::Unusable { path: path.clone(), reason });
+    let unusable = |reason| StartupError::Folder(FolderError::Unusable { path: path.clone(), reason });
     can_write(&path).map_err(unusable)?;
-    Folder::check_links(&path).map_err(GroundError::Folder)?;
+    Folder::check_links(&path).map_err(StartupError::Folder)?;
     let running = running_node(&path).await?;
-    addresses::bootstrap_from(&path, &config.bootstrap).map_err(GroundError::Bootstrap)?;
+    addresses::bootstrap_from(&path, &config.bootstrap).map_err(StartupError::Bootstrap)?;
     let address = ports(&config, &path, running.as_ref()).await?;
     guess_warning(&config, &address).iter().for_each(warn);
     state(&config, &path, me, running.is_some())?;
@@ -83,7 +85,7 @@ fn can_write(folder: &Path) -> std::io::Result<()> {
 /// The ports of the node that runs in the folder, if one does. Release 8f9bb1c does not report them.
 async fn running_node(folder: &Path) -> Result<Option<Option<Listening>>, NoStart> {
     if !admin::is_answered(folder).await {
-        Folder::check_free(folder).map_err(GroundError::Folder)?;
+        Folder::check_free(folder).map_err(StartupError::Folder)?;
         return Ok(None);
     }
     terminal::to_stderr(
@@ -119,7 +121,7 @@ async fn ports(
         error.kind() == ErrorKind::AddrInUse && running.is_some_and(is_held)
     };
     if let Some(address) = &config.metrics {
-        let wanted = addresses::resolve(address).map_err(GroundError::Listen)?;
+        let wanted = addresses::resolve(address).map_err(StartupError::Listen)?;
         if let Some(warning) = super::ports::shared_port(config, address) {
             warn(warning);
         } else if let Err(error) = observation::listen(&wanted.to_string()).await
@@ -133,11 +135,11 @@ async fn ports(
         return Ok(Address("0.0.0.0:0".to_owned()));
     }
 
-    let mut wanted = addresses::resolve(&config.listen).map_err(GroundError::Listen)?;
+    let mut wanted = addresses::resolve(&config.listen).map_err(StartupError::Listen)?;
     if let Err(error) = network::bind_socket(wanted)
         && !will_be_free(&error, wanted, |node| node.udp_port)
     {
-        return Err(GroundError::Listen(addresses::not_bound(wanted, &error)).into());
+        return Err(StartupError::Listen(addresses::not_bound(wanted, &error)).into());
     }
     if super::ports::listens_on_tcp(config)
         && running.is_none()

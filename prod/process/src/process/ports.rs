@@ -2,7 +2,7 @@
 
 use zipnet_core::types::id::Role;
 use zipnet_link::config::Config;
-use zipnet_node::world::Address;
+use zipnet_link::connection::transport::Address;
 use zipnet_transport::addresses;
 use zipnet_transport::network::QuicLink;
 

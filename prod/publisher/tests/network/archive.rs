@@ -16,7 +16,8 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Record;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
-use zipnet_transport::archive::{Retention, Source, Writer};
+use zipnet_reader::Retention;
+use zipnet_transport::archive::{Source, Writer};
 
 use super::*;
 

@@ -18,7 +18,7 @@ pub(crate) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let path = &arguments.to;
-    let seed = zipnet_world::world::random();
+    let seed = zipnet_transport::system::random();
     files::create_secret(path, format!("{}\n", hex::encode(seed)).as_bytes())
         .path_context("failed to write", path)?;
     terminal::to_stdout(&format!("{}\n", ReleaseSecret::from_seed(&seed).public()));

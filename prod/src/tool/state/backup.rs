@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use zipnet_link::state_files::remembered;
 use zipnet_process::terminal;
-use zipnet_world::disk::{Content, OWN, PORT};
+use zipnet_transport::folder::{OWN, PORT};
+use zipnet_world::disk::Content;
 
 use super::backup_file::{Backup, FORMAT};
 use crate::error::{Context as _, Outcome};

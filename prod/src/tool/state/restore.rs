@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use zipnet_link::state_files::remembered;
 use zipnet_process::terminal;
-use zipnet_world::disk::{Folder, OWN, PORT};
+use zipnet_transport::folder::{OWN, PORT};
+use zipnet_world::disk::Folder;
 
 use super::backup_file::read;
 use crate::error::{Context as _, Outcome};

@@ -152,7 +152,7 @@ async fn run_network(
 
 /// Runs one more client in this process, with the page of `zipnet join`.
 async fn serve_page(config: Config, descriptor: &Path, folder: &Path) -> Result<(), CliError> {
-    let secret = NodeSecret::from_bytes(zipnet_world::world::random());
+    let secret = NodeSecret::from_bytes(zipnet_transport::system::random());
     let descriptor = descriptor::read(descriptor, Descriptor::parse)?;
     let membership =
         Membership::new(&descriptor, Identity::from_secret(&secret).peer(), config.payload_bytes());

@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use zipnet_link::connection::limits::{Origin, PendingHandshakes, Progress, TurnedAway};
+use zipnet_link::connection::limits::{PendingHandshakes, Progress, TurnedAway};
+use zipnet_link::connection::transport::Origin;
 
 use super::{lock, time_since};
 

@@ -13,8 +13,8 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 use zipnet_tdx::measurement::ReportData;
-use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 
 use super::service::DEVICE;
 use super::{QuoteError, checked};

@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use socket2::Socket;
+use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 use zipnet_tdx::measurement::ReportData;
-use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 
 use super::{QuoteError, os};
 

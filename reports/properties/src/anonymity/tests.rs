@@ -1,8 +1,9 @@
 //! Tests of the `anonymity` property: honest rounds pass, and attacks on pads and partials are detected.
 
+use zipnet_core::committee::Abandonment;
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::machine::{Abandonment, Outcome};
+use zipnet_core::machine::Outcome;
 use zipnet_core::types::id::{Epoch, GroupId, LogId, RegistryVersion};
 use zipnet_core::wire::message::{ClientSet, Header, Previous, RosterServer};
 use zipnet_facts::RoundEnd;

@@ -4,9 +4,9 @@ use core::time::Duration;
 use std::collections::{BTreeSet, VecDeque};
 
 use litemap::LiteMap;
-use zipnet_core::committee::Transition;
+use zipnet_core::committee::{Abandonment, Transition};
 use zipnet_core::crypto::pad::PadParty;
-use zipnet_core::machine::{self, Abandonment, Done, Effect, Job, Report};
+use zipnet_core::machine::{self, Done, Effect, Job, Report};
 use zipnet_core::server::{Clock, Config, Input, Pace};
 use zipnet_core::signatures::countersign::Topic;
 use zipnet_core::step::{self, Step};

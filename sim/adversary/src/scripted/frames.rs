@@ -4,7 +4,7 @@ use zipnet_core::signatures::countersign::Exchange;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::connection::frame::Frame;
-use zipnet_node::gossip::book::PeerEntry;
+use zipnet_link::connection::gossip::book::PeerEntry;
 use zipnet_properties::authenticity::{FORGED_NUMBER, forged};
 use zipnet_sim_world::random::Random;
 

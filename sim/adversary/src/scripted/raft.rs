@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use zipnet_core::types::id::{PeerId, RaftId};
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{LogId, NodeId, Vote};
 use zipnet_node::consensus::validation::TERM_AHEAD_MAX;
-use zipnet_node::world::Channel;
 
 use self::requests::{Follower, damaged, heartbeat};
 use crate::overheard::Overheard;

@@ -6,9 +6,8 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
-use zipnet_input::Replacement;
+use zipnet_input::{Replacement, link_target};
 use zipnet_reports_format::Exit;
-use zipnet_reports_format::input::link_target;
 
 use crate::stopwatch::{self, Stopwatch};
 use crate::ui::streams::{fail, shown, to_stderr};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft_rt::AsyncRuntime as _;
 use zipnet_core::types::id::PeerId;
-use zipnet_node::world::Channel;
+use zipnet_link::connection::transport::Channel;
 use zipnet_sim_world::loops::Loop;
 use zipnet_sim_world::network::Tap;
 use zipnet_sim_world::runtime::SimRuntime;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::consensus::codec::{Frame, Reply, Request, decode_frame, encode_frame};
 use zipnet_node::consensus::types::{LogId, Membership, Payload, StoredMembership};
-use zipnet_node::world::Channel;
 use zipnet_sim_world::network::Tap;
 
 /// A rule that openraft once broke, with the commit that fixed it.

@@ -3,12 +3,13 @@
 use std::sync::{Arc, Mutex};
 
 use zipnet_core::checks::Check;
+use zipnet_core::committee::Abandonment;
 use zipnet_core::crypto::key::NodeSecret;
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::keyring::Keyring;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::layout::slot::Payload;
-use zipnet_core::machine::{Abandonment, Done, Job, RequestId};
+use zipnet_core::machine::{Done, Job, RequestId};
 use zipnet_core::types::id::{Digest, Epoch, GroupId, LogId, PeerId, RegistryVersion, Role, Round, UniqueId};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Bundle, ClientSet, Floors, Header, Previous, RosterServer};

@@ -9,7 +9,7 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::machine::RequestId;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::ClientList;
-use zipnet_node::world::Address;
+use zipnet_link::connection::transport::Address;
 use zipnet_properties::access::Access;
 use zipnet_properties::{Request, Seen, Setting};
 use zipnet_scenarios_format::node::Role;

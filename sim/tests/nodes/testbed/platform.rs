@@ -2,9 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use zipnet_link::connection::attestation::{
-    Attestation, Clearance, Clock, Edition, Gate, Platform, Quoting, Rejection, Shows,
-};
+use zipnet_core::signatures::attestation::{Clearance, Clock, Edition, Gate, Rejection};
+use zipnet_link::connection::attestation::{Attestation, Platform, Quoting, Shows};
 use zipnet_sim_world::WALL_CLOCK_START;
 use zipnet_sim_world::util::lock;
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::connection::route::Route;
-use zipnet_node::world::{Address, Channel, Connection, Link, LinkError};
+use zipnet_link::connection::transport::{Address, Channel, Connection, Link, LinkError};
 
 use super::Network;
 use super::state::Side;

@@ -101,7 +101,7 @@ impl Default for NetworkConfig {
             dial_timeout: Duration::from_secs(5),
             queue_bytes_max: 64 << 20,
             message_bytes_max: 80 << 20,
-            datagram_bytes_max: zipnet_node::gossip::DATAGRAM_BYTES_MAX,
+            datagram_bytes_max: zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX,
             backlog_max: 1_024,
             compact_records: false,
         }

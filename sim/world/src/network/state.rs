@@ -16,8 +16,8 @@ use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
 use zipnet_link::connection::allowance::{Allowance, Throttle};
 use zipnet_link::connection::route::Route;
+use zipnet_link::connection::transport::{Address, Channel, LinkError};
 use zipnet_node::kinds::Kinds;
-use zipnet_node::world::{Address, Channel, LinkError};
 
 use crate::chain::{NodeIndex, Recorder};
 use crate::chance;

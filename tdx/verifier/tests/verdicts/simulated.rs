@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use sha2::{Digest as _, Sha256};
+use zipnet_core::signatures::attestation::QUOTE_BYTES_MAX;
 use zipnet_core::types::id::{PeerId, UniqueId};
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::manifest::ReleaseSecret;
 use zipnet_tdx::measurement::{Fmspc, Measurement, Platform, ReportData};
-use zipnet_tdx::quote::QUOTE_BYTES_MAX;
 use zipnet_tdx::refused::Reason;
 use zipnet_tdx::tcb::{Lift, Status};
 use zipnet_tdx::verifier::Verifier;

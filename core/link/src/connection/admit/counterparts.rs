@@ -18,7 +18,7 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 
 use super::evidence::{Judged, Question, Subject, VerificationQueue};
-pub use crate::connection::frame::ASKED_MAX;
+use crate::connection::frame::ASKED_MAX;
 
 /// The timeout after which another node is asked.
 const ASK_AGAIN: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use zipnet_core::crypto::digest::{Context, Fields};
 use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_core::types::time::Time;
 
-pub use crate::connection::transport::ConnectionId;
+use crate::connection::transport::ConnectionId;
 
 /// How long the older of two connections with one identity has to answer.
 pub const CHALLENGE: Duration = Duration::from_secs(2);

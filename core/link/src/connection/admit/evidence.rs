@@ -244,7 +244,6 @@ pub struct VerificationQueue {
     remembered: BTreeMap<[u8; 32], Clearance>,
 }
 
-
 impl VerificationQueue {
     /// An empty queue.
     #[must_use]

@@ -17,6 +17,7 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft_rt::{AsyncRuntime, Instant as _, Select2};
+use zipnet_link::connection::transport::{Channel, LinkError};
 use zipnet_link::host::lock;
 
 use super::outgoing::Unanswered;
@@ -25,7 +26,6 @@ use super::{Rpc, Transport, channel, reply_timeout};
 use crate::consensus::codec::{Ballot, Reply, Request};
 use crate::consensus::pace::{self, Pace};
 use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, Types, Vote, command_len};
-use crate::world::{Channel, LinkError};
 
 /// What an `Append` request tells openraft.
 pub(super) type Answer<R> = Result<AppendResult<Types<R>>, RPCError<Types<R>>>;

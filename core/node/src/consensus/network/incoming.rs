@@ -14,6 +14,8 @@ use openraft::raft::{
 };
 use openraft_rt::{AsyncRuntime, WatchReceiver};
 use zipnet_core::types::id::RaftId;
+use zipnet_link::committee::consensus::Refusal;
+use zipnet_link::connection::transport::Channel;
 use zipnet_link::host::lock;
 
 use super::{Raft, Rpc, Transport, channel, has_entries};
@@ -22,12 +24,12 @@ use crate::consensus::machine::{CorruptSnapshot, Machine};
 use crate::consensus::storage::LogStore;
 use crate::consensus::types::{Entry, LogId, NodeId, Snapshot, SnapshotMeta, Types, Vote};
 use crate::consensus::validation::{
-    Bounds, FirstRequest, Installation, Known, LocalLog, Refusal, SenderRole, check_numbers,
-    check_one_leader, check_reply, check_sender, check_transfer, is_transfer_from, may_send, validate_append,
+    Bounds, FirstRequest, Installation, Known, LocalLog, SenderRole, check_numbers, check_one_leader,
+    check_reply, check_sender, check_transfer, is_transfer_from, may_send, validate_append,
     validate_snapshot,
 };
 use crate::consensus::{Event, OnEvent, SNAPSHOT_TIMEOUT};
-use crate::world::{Channel, World};
+use crate::world::World;
 
 /// What is needed to handle a request: openraft, and the state that validation reads.
 pub(in crate::consensus) struct Handler<W: World, M: Machine> {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use futures_channel::oneshot;
 use openraft_rt::{AsyncRuntime, Instant as _};
 use zipnet_core::types::id::RaftId;
+use zipnet_link::connection::transport::{Channel, LinkError};
 use zipnet_link::host::lock;
 
 use super::{PendingRequest, RoundTrip, Rpc, Transport};
 use crate::consensus::codec::{self, Frame, Reply, Request};
 use crate::consensus::types::{LogId, Vote};
-use crate::world::{Channel, LinkError};
 
 /// Why a request got no reply.
 pub(super) enum Unanswered {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::checks::{Check, Checks};
 use zipnet_core::types::id::{PeerId, RaftId, StoreId};
 use zipnet_facts::Change;
-pub use zipnet_link::committee::members::{ServerState, majority};
+use zipnet_link::committee::members::{ServerState, majority};
 
 /// What the leader knows when it plans the next change.
 #[derive(Clone, Debug, Default)]

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::types::id::{PeerId, RaftId};
-pub use zipnet_link::committee::members::cut_links;
 
 use crate::consensus::Members;
 

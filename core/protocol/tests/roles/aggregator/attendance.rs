@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zipnet_core::crypto::key::Signature;
 use zipnet_core::layout::coded::{Code, LotRange};
 use zipnet_core::layout::params::RoundParams;
-use zipnet_core::wire::series::Repeat;
+use zipnet_core::wire::message::Repeat;
 
 use super::*;
 

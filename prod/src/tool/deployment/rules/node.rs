@@ -6,7 +6,7 @@ use zipnet_core::types::id::{PeerId, Role};
 use zipnet_facts::variable::{LISTEN, METRICS};
 use zipnet_facts::{VARIABLES, Variable};
 use zipnet_link::config::{PeerAddress, parse_peer_address};
-use zipnet_node::world::Address;
+use zipnet_link::connection::transport::Address;
 
 /// The variable with the flags that an archive's systemd unit passes, and its first value.
 pub(crate) const ARCHIVE_OPTIONS: (&str, &str) = ("OPTIONS", "--metrics=127.0.0.1:9110");

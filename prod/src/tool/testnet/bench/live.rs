@@ -8,7 +8,7 @@ use clap::value_parser;
 use serde::Serialize;
 use tokio::time::MissedTickBehavior;
 use zipnet_process::{flags, terminal};
-use zipnet_world::world::random;
+use zipnet_transport::system::random;
 
 use super::growth::{Usage, Watch};
 use super::instance::Instance;

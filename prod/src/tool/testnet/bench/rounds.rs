@@ -96,7 +96,7 @@ impl Rounds {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_core::machine::Abandonment;
+    use zipnet_core::committee::Abandonment;
     use zipnet_core::types::id::{Digest, LogId, PeerId};
     use zipnet_facts::RoundEnd;
 

@@ -8,9 +8,8 @@ use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::Digest;
 use zipnet_core::types::refused::Refused;
 use zipnet_core::wire::broadcast::{Contents, Status, Verdict as Reading};
-use zipnet_core::wire::message::{Header, Record, RosterServer};
+use zipnet_core::wire::message::{Header, Record, Repeat, RosterServer};
 use zipnet_core::wire::registry::ClientRegistry;
-use zipnet_core::wire::series::Repeat;
 
 use super::{Log, Open, Validity, rule};
 use crate::model::turn::{Verdict, need};

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use zipnet_core::types::id::{PeerId, RaftId};
-use zipnet_node::consensus::codec::{Ballot, ENTRIES_MAX, MEMBERS_MAX, Request};
+use zipnet_link::committee::consensus::MEMBERS_MAX;
+use zipnet_node::consensus::codec::{Ballot, ENTRIES_MAX, Request};
 use zipnet_node::consensus::types::{
     Entry, LogId, Membership, NodeId, Payload, SnapshotMeta, StoredMembership, Vote,
 };

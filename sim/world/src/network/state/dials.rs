@@ -5,7 +5,7 @@ use core::task::{Poll, Waker};
 
 use zipnet_core::types::id::PeerId;
 use zipnet_link::connection::route::Route;
-use zipnet_node::world::{Address, LinkError};
+use zipnet_link::connection::transport::{Address, LinkError};
 
 use super::{Action, Connection, Dial, Effects, End, Life, Side, State};
 use crate::chain::{Kind, NodeIndex};

@@ -4,9 +4,8 @@ use core::task::{Poll, Waker};
 
 use bytes::Bytes;
 use zipnet_link::connection::route::Route;
-use zipnet_link::connection::transport::Violation;
+use zipnet_link::connection::transport::{Channel, LinkError, Violation};
 use zipnet_node::kinds::GOSSIP;
-use zipnet_node::world::{Channel, LinkError};
 use zipnet_scenarios_values::words::Aspect;
 
 use super::{Action, Effects, Life, Side, State, stream};

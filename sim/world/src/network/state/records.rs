@@ -5,8 +5,8 @@ use zipnet_core::wire;
 use zipnet_core::wire::message::Message;
 use zipnet_core::wire::{abridged, compact};
 use zipnet_link::connection::download::Chunk;
+use zipnet_link::connection::transport::Channel;
 use zipnet_node::kinds::name;
-use zipnet_node::world::Channel;
 
 use super::{State, stream};
 use crate::chain::{Kind, NodeIndex, View, without_digests};

@@ -188,7 +188,7 @@ impl Deployment {
         upgrade::stamp(&mut self.files);
         self.files.update(APPLIED, &description, Mode::Public);
         self.files.update(descriptor::FILE, &descriptor, Mode::Public);
-        let change = hex::encode(&zipnet_world::world::random()[..8]);
+        let change = hex::encode(&zipnet_transport::system::random()[..8]);
         for folder in self.folders.iter().filter(|it| it.is_in_use()) {
             folder.save(&mut self.files, &descriptor, &change)?;
         }
