@@ -2,6 +2,7 @@
 
 mod journal;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::ErrorKind;
@@ -11,7 +12,7 @@ use zipnet_input::FILE_BYTES_MAX;
 use zipnet_transport::file_lock::FileLock;
 
 pub(crate) use self::journal::is_half_written;
-use crate::error::{CliError, Context as _};
+use crate::error::{CliError, Context as _, bail};
 
 /// The permissions of a new file, before the umask. A file that exists keeps its own.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -30,13 +31,15 @@ type Changes = BTreeMap<PathBuf, Option<(Vec<u8>, Mode)>>;
 pub(crate) struct Files {
     root: PathBuf,
     changed: Changes,
+    /// The checksum of each file when it was first read, or `None` if it did not exist.
+    first_read: RefCell<BTreeMap<PathBuf, Option<u32>>>,
     _lock: Option<FileLock>,
 }
 
 impl Files {
     /// A folder that is only read, or that no other command knows yet.
     pub(crate) fn new(root: &Path) -> Self {
-        Self { root: root.to_owned(), changed: BTreeMap::new(), _lock: None }
+        Self { root: root.to_owned(), changed: BTreeMap::new(), first_read: RefCell::default(), _lock: None }
     }
 
     /// Locks a folder against other commands, and completes or undoes an interrupted change.
@@ -62,6 +65,15 @@ impl Files {
         if let Some(change) = self.changed.get(path) {
             return Ok(change.as_ref().map(|(content, _)| content.clone()));
         }
+        let content = self.read_from_disk(path)?;
+        self.first_read
+            .borrow_mut()
+            .entry(path.to_owned())
+            .or_insert_with(|| content.as_deref().map(crc32fast::hash));
+        Ok(content)
+    }
+
+    fn read_from_disk(&self, path: &Path) -> Result<Option<Vec<u8>>, CliError> {
         match zipnet_input::bytes(&self.root.join(path), FILE_BYTES_MAX) {
             Err(reason) if reason.kind() == ErrorKind::NotFound => Ok(None),
             read => read.map(Some).map_err(|reason| self.unreadable(path, reason)),
@@ -137,9 +149,51 @@ impl Files {
     /// Writes the changes. `last` runs just before the commit point, when every new file is on the disk.
     pub(crate) fn commit(&mut self, last: impl FnOnce()) -> Result<(), CliError> {
         if self.changed.is_empty() {
-            Ok(())
-        } else {
-            journal::commit(&self.root, &std::mem::take(&mut self.changed), last)
+            return Ok(());
+        }
+        let changes = std::mem::take(&mut self.changed);
+        changes.keys().try_for_each(|path| self.check_unedited(path))?;
+        self.first_read.get_mut().retain(|path, _| !changes.contains_key(path));
+        journal::commit(&self.root, &changes, last)
+    }
+
+    /// The lock keeps out other commands, but no editor.
+    fn check_unedited(&self, path: &Path) -> Result<(), CliError> {
+        let Some(&checksum) = self.first_read.borrow().get(path) else { return Ok(()) };
+        if self.read_from_disk(path)?.as_deref().map(crc32fast::hash) != checksum {
+            bail!(
+                "nothing was changed, because {} was edited while this command ran. Run it again",
+                self.root.join(path).display()
+            );
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_that_has_changed_since_it_was_read_is_not_replaced() {
+        for (before, meanwhile) in [(Some("old"), Some("edit")), (None, Some("edit")), (Some("old"), None)] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("file");
+            let set = |content: Option<&str>| match content {
+                Some(content) => fs::write(&path, content).unwrap(),
+                None => drop(fs::remove_file(&path)),
+            };
+            set(before);
+            let mut files = Files::lock(folder.path()).unwrap();
+            files.read(Path::new("file")).unwrap();
+
+            set(meanwhile);
+            files.update("file", "new", Mode::Public);
+            files.write("other", "new", Mode::Public);
+
+            assert!(files.commit(|| {}).unwrap_err().to_string().contains("was edited"));
+            assert_eq!(fs::read_to_string(&path).ok().as_deref(), meanwhile);
+            assert!(!folder.path().join("other").exists());
         }
     }
 }
