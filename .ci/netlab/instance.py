@@ -68,7 +68,7 @@ class Instance:
         *servers, aggregator = addresses
         subprocess.run(
             f"zipnet init {name} --instance {name}.test --servers {','.join(servers)} --aggregators {aggregator} "
-            f"--clients {DAEMONS + members} --min-participants {DAEMONS} {flags}",
+            f"--clients {DAEMONS + members} --min-participants {DAEMONS} --max-absent {members} {flags}",
             shell=True,
             check=True,
             capture_output=True,

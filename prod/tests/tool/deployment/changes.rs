@@ -172,18 +172,19 @@ fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() 
 }
 
 #[test]
-fn the_floor_follows_the_list_unless_only_a_fixed_one_is_given() {
+fn the_higher_of_the_two_floors_applies() {
     for (flags, fixed, max_absent, among) in [
-        ("--clients 10", 5, Some("20%"), "8 of the 10"),
-        ("--clients 10 --max-absent 7", 3, Some("7"), "3 of the 10"),
-        ("--clients 10 --min-participants 2", 2, None, "2 of the 10"),
-        ("--clients 4", 2, Some("20%"), "4 of the 4"),
+        ("--clients 10", 5, "20%", "8 of the 10"),
+        ("--clients 10 --max-absent 7", 3, "7", "3 of the 10"),
+        ("--clients 10 --min-participants 7", 7, "20%", "8 of the 10"),
+        ("--clients 10 --min-participants 9", 9, "20%", "9 of the 10"),
+        ("--clients 4", 2, "20%", "4 of the 4"),
     ] {
         let folder = Folder::init(&format!("{ADDRESSES} {flags}"));
         let server = folder.settings("server-2");
         assert_eq!(folder.json("descriptor.json")["min_participants"], fixed);
         assert_eq!(server["MIN_PARTICIPANTS"], fixed.to_string());
-        assert_eq!(server.get("MAX_ABSENT").map(String::as_str), max_absent);
+        assert_eq!(server["MAX_ABSENT"], max_absent);
         assert_eq!(folder.settings("client-2")["SEND_DELAY"], "1");
         let printed = folder.ok(&format!("init ./new --instance a {ADDRESSES} {flags} --dry-run"));
         printed.assert_stdout(&format!("A message hides among at least {among} clients"));

@@ -22,7 +22,7 @@ fn read_with(folder: &Folder, secret: &str, within: &str) -> Ended {
 fn only_members_and_listed_readers_get_messages() {
     let [one, two, three, aggregator] = [(); 4].map(|()| reserved_address().to_string());
     let folder = Folder::init(&format!(
-        "--servers {one},{two},{three} --aggregators {aggregator} --clients 3 --min-participants 2 {SHORT_ROUNDS}"
+        "--servers {one},{two},{three} --aggregators {aggregator} --clients 3 --max-absent 1 {SHORT_ROUNDS}"
     ));
     let names = ["client-1", "client-2", "aggregator-1", "server-3", "server-2", "server-1"];
     let nodes = names.map(|name| start(&folder.path, name, &[]));

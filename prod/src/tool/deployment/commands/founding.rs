@@ -63,16 +63,14 @@ struct SharedDefaults;
 impl Table for SharedDefaults {
     fn arguments() -> impl Iterator<Item = Arg> {
         let [absent, delay, key_lifetime, period] = &SHARED;
-        let unless = |shared: &Shared, exception: &str| {
-            shared.argument().help(format!(
-                "{} [default: {}, or {exception}]",
-                shared.help,
-                shared.recommended()
-            ))
-        };
+        let delay_help = format!(
+            "{} [default: {}, or more with a shorter --round-period]",
+            delay.help,
+            delay.recommended()
+        );
         [
-            unless(absent, "no limit with --min-participants"),
-            unless(delay, "more with a shorter --round-period"),
+            absent.argument().default_value(absent.recommended()),
+            delay.argument().help(delay_help),
             key_lifetime.argument().default_value(key_lifetime.recommended()),
             period.argument().default_value(period.recommended()),
         ]
@@ -123,10 +121,7 @@ pub(crate) fn describe(
             bail!("--min-participants exceeds the {listed} clients, so no round could finish")
         }
         Some(floor) => floor,
-        None => recommended_floor(
-            listed,
-            settings.entry(MAX_ABSENT).or_insert_with(|| SHARED[0].recommended().to_owned()).parse()?,
-        ),
+        None => recommended_floor(listed, settings[MAX_ABSENT].parse()?),
     };
 
     let period = period(&settings);
