@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions};
-use std::io::{self, Read as _};
+use std::io::{self, BufReader};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, channel, sync_channel};
@@ -14,6 +14,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::layout::params::RoundParams;
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::{
     ANNOUNCE_INTERVAL, FIRST_VOTERS, FOLD_DEADLINE, MIN_PARTICIPANTS, MIN_SERVERS, ROUND_DEADLINE,
     ROUND_PERIOD,
@@ -21,7 +22,7 @@ use zipnet_facts::variable::{
 use zipnet_facts::{Account, Fact};
 use zipnet_link::config::{Config, Part, parameter_settings};
 use zipnet_link::control::Handle;
-use zipnet_reports_format::audit_log::{Entry, Header, MAGIC, SUFFIX, Writer};
+use zipnet_reports_format::audit_log::{Entry, Header, Reader, SUFFIX, Writer};
 
 /// The most entries that wait to be written.
 const WAITING_MAX: usize = 8_192;
@@ -218,7 +219,7 @@ impl Keeper {
             self.header.previous = Some(last.writer.chain());
         }
         DirBuilder::new().recursive(true).mode(0o700).create(&self.folder)?;
-        tidy(&self.folder)?;
+        tidy(&self.folder, self.header.node)?;
         let (now, process) = (micros(SystemTime::now()) / 1_000_000, &self.header.process);
         let path = self.folder.join(format!("{now:010}-{process}-{:04}{SUFFIX}", self.header.file));
         let header = self.header.clone();
@@ -269,27 +270,29 @@ impl Losses {
     }
 }
 
-/// Whether a file has the name and the first line of an audit log. The folder may be shared with other programs.
-fn is_ours(file: &fs::DirEntry) -> bool {
-    let name = file.file_name().to_string_lossy().into_owned();
-    let parts: Vec<_> = name.strip_suffix(SUFFIX).unwrap_or_default().split('-').collect();
-    let [time, process, number] = parts[..] else { return false };
-    let mut first = [0; MAGIC.len()];
-    time.parse::<u64>().is_ok()
+/// The node that has written a file, if that has the name and the header of an audit log.
+#[must_use]
+pub fn author(path: &Path) -> Option<PeerId> {
+    let parts = Vec::from_iter(path.file_name()?.to_str()?.strip_suffix(SUFFIX)?.split('-'));
+    let [time, process, number] = parts[..] else { return None };
+    let is_named = time.parse::<u64>().is_ok()
         && u64::from_str_radix(process, 16).is_ok()
-        && number.parse::<u32>().is_ok()
-        && File::open(file.path()).and_then(|mut file| file.read_exact(&mut first)).is_ok()
-        && first == MAGIC
+        && number.parse::<u32>().is_ok();
+    if !is_named {
+        return None;
+    }
+    let log = Reader::open(BufReader::new(File::open(path).ok()?)).ok()??;
+    Some(log.header.node)
 }
 
-/// Deletes the oldest audit logs that exceed the limits on total size and age. Their names begin with the time. A file
+/// Deletes a node's oldest audit logs that exceed the limits on total size and age. Their names begin with the time. A file
 /// that cannot be deleted, or that another process deletes first, is no error.
-pub fn tidy(folder: &Path) -> io::Result<()> {
+pub fn tidy(folder: &Path, node: PeerId) -> io::Result<()> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder)?.flatten() {
         if let Ok(file) = entry.metadata()
             && file.is_file()
-            && is_ours(&entry)
+            && author(&entry.path()) == Some(node)
         {
             files.push((entry.file_name(), entry.path(), file));
         }
@@ -414,6 +417,12 @@ mod tests {
     fn old_files_go_and_others_stay() {
         let folder = tempfile::tempdir().unwrap();
         let name = |time: u8| format!("000000000{time}-0707070707070707-0000{SUFFIX}");
+        let log_of = |node| {
+            let mut bytes = Vec::new();
+            Writer::new(&mut bytes, &Header { node, ..header() }, identity()).unwrap().flush().unwrap();
+            bytes
+        };
+        let own = log_of(identity().peer());
         let make = |name: &str, first: &[u8], bytes: u64, age: Duration| {
             fs::write(folder.path().join(name), first).unwrap();
             let file = File::options().write(true).open(folder.path().join(name)).unwrap();
@@ -421,21 +430,27 @@ mod tests {
             file.set_modified(SystemTime::now() - age).unwrap();
         };
         for (time, bytes) in [(1, FOLDER_BYTES / 2), (2, FOLDER_BYTES / 2), (3, 100)] {
-            make(&name(time), MAGIC, bytes, Duration::ZERO);
+            make(&name(time), &own, bytes, Duration::ZERO);
         }
-        make(&name(4), MAGIC, 100, FOLDER_TIME * 2);
+        make(&name(4), &own, 100, FOLDER_TIME * 2);
         // Neither their age nor their size counts.
-        for (foreign, first) in
-            [(&*name(5), &b"other"[..]), ("database.audit", b"other"), ("saved-copy.audit", MAGIC)]
-        {
+        for (foreign, first) in [
+            (&*name(5), &b"other"[..]),
+            ("database.audit", b"other"),
+            ("saved-copy.audit", &own),
+            (&name(6), &log_of(PeerId([9; 32]))),
+        ] {
             make(foreign, first, FOLDER_BYTES, FOLDER_TIME * 2);
         }
         File::create(folder.path().join("notes")).unwrap();
-        tidy(folder.path()).unwrap();
+        tidy(folder.path(), identity().peer()).unwrap();
         let left: Vec<_> = files(folder.path())
             .iter()
             .map(|path| path.file_name().unwrap().to_string_lossy().into_owned())
             .collect();
-        assert_eq!(left, [&name(2), &name(3), &name(5), "database.audit", "notes", "saved-copy.audit"]);
+        assert_eq!(
+            left,
+            [&name(2), &name(3), &name(5), &name(6), "database.audit", "notes", "saved-copy.audit"]
+        );
     }
 }

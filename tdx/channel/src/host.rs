@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{DirBuilder, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use axum::body::{Body, to_bytes};
 use bytes::Bytes;
@@ -75,11 +75,12 @@ impl Guest {
     }
 
     /// Appends what is new in the guest's audit logs to the files in `folder`, and removes finished logs from the guest.
-    /// While the node runs, its newest log is not finished.
-    pub async fn collect_audit_logs(&self, folder: &Path, is_running: bool) -> io::Result<()> {
+    /// While the node runs, its newest log is not finished. Returns the path of that log's copy.
+    pub async fn collect_audit_logs(&self, folder: &Path, is_running: bool) -> io::Result<Option<PathBuf>> {
         let mut sizes: BTreeMap<String, u64> =
             serde_json::from_slice(&self.call(Method::GET, "/audit", Bytes::new()).await?)?;
         sizes.retain(|name, _| is_audit_log(name));
+        let newest = sizes.last_key_value().map(|(name, _)| folder.join(name));
         while let Some((name, size)) = sizes.pop_first() {
             DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
             let mut file =
@@ -96,7 +97,7 @@ impl Guest {
                 self.call(Method::DELETE, &format!("/audit/{name}"), Bytes::new()).await?;
             }
         }
-        Ok(())
+        Ok(newest)
     }
 
     /// Relays one admin connection to the node. If the node does not answer, the connection closes without a response, as

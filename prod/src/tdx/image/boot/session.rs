@@ -99,9 +99,10 @@ async fn collect_audit_logs(
     is_running: bool,
 ) -> Result<(), CliError> {
     let Some(folder) = state_dir.map(|folder| folder.join("audit")) else { return Ok(()) };
-    let collected = guest.collect_audit_logs(&folder, is_running).await;
-    let tidied = if folder.exists() { audit_log::tidy(&folder) } else { Ok(()) };
-    collected.and(tidied).path_context("failed to collect audit logs in", &folder)
+    let newest = guest.collect_audit_logs(&folder, is_running).await;
+    let newest = newest.path_context("failed to collect audit logs in", &folder)?;
+    let Some(node) = newest.as_deref().and_then(audit_log::author) else { return Ok(()) };
+    audit_log::tidy(&folder, node).path_context("failed to delete old audit logs in", &folder)
 }
 
 /// Prints a recurring failure once.
