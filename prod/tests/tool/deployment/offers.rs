@@ -136,8 +136,6 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
     world.until_says("apply o1 --from server-1 --dry-run", "claims 9000 changes of max_absent");
     offer("cadence = \"1\"", "cadence = '1000'");
     world.until_says("apply o1 --from server-1 --force --dry-run", "members' cadence: 1 -> 1000");
-    offer("revisions = [", "revisions = [['pending', 1],");
-    world.until_says("apply o1 --from server-1 --dry-run", "pending at first");
     offer("removed = [", &format!("removed = [{{ id = '{}', changes = 2 }},", world.id("m0/client")));
     world.until_says("apply o1 --from server-1 --dry-run", "claims that");
     offer(

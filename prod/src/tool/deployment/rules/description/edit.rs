@@ -11,7 +11,7 @@ use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::descriptor::adoption::adopt;
 
-/// The key in [`Description::revisions`] that shows that the operators admit members as pending.
+/// A key in [`Description::revisions`] that stored descriptions may have. It has no meaning.
 pub(crate) const PENDING: &str = "pending";
 
 /// The key in [`Description::revisions`] that shows that the operators have chosen who may read.
@@ -35,7 +35,6 @@ impl Description {
         if !self.members.contains(&member) {
             self.admit(Node::new(Kind::Client, member, None))?;
             self.pending.insert(member);
-            self.raise_revisions([(PENDING.to_owned(), 1)]);
         }
         Ok(())
     }
@@ -46,13 +45,9 @@ impl Description {
         if self.members.contains(&member) { Ok(()) } else { Err(Error::NoMember(member)) }
     }
 
-    /// Restores which members count in `own`. A newcomer is pending even if the sender has counted it since, unless the
-    /// deployment has never had pending members.
+    /// Restores which members count in `own`. A newcomer is pending even if the sender has counted it.
     pub(crate) fn keep_counted(&mut self, own: &Self) {
-        if [own, self].iter().any(|copy| copy.revisions.contains_key(PENDING) || !copy.pending.is_empty()) {
-            self.pending = &self.members - &own.counted();
-            self.raise_revisions([(PENDING.to_owned(), 1)]);
-        }
+        self.pending = &self.members - &own.counted();
     }
 
     pub(crate) fn relocate(&mut self, peer: PeerId, address: &str) -> Result<(), Error> {

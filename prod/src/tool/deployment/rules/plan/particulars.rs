@@ -33,9 +33,6 @@ fn removals(before: &Description, after: &Description) -> Vec<String> {
 
 fn settings(before: &Description, after: &Description) -> Vec<String> {
     let mut lines = Vec::new();
-    if after.revisions.contains_key(PENDING) && !before.revisions.contains_key(PENDING) {
-        lines.push("makes every member that you receive from now on pending at first".to_owned());
-    }
 
     let changed = after.other_settings(before);
     for (key, count) in &after.revisions {

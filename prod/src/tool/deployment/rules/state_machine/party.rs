@@ -44,7 +44,6 @@ pub(super) struct Party {
     pub(super) node: Configuration,
     /// Every member that its description has listed.
     pub(super) known: BTreeSet<PeerId>,
-    pub(super) has_had_pending: bool,
     /// The risks that are dropped, to show that the promises can fail.
     pub(super) overlooks: fn(&Risk) -> bool,
 }
@@ -84,7 +83,6 @@ impl Party {
             request: (kind == Kind::Server).then(|| request(number)),
             description: description.clone(),
             known: description.members.clone(),
-            has_had_pending: !node.pending().is_empty(),
             node,
             overlooks: |_| false,
         }
@@ -140,7 +138,6 @@ impl Party {
             &mut new.node,
         )?;
         new.known.extend(&next.members);
-        new.has_had_pending |= !new.node.pending().is_empty();
         Ok(Self { description: next, ..new })
     }
 }

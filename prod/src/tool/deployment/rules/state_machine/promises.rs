@@ -68,7 +68,7 @@ pub(super) fn after_applying(old: &Party, new: &Party, flags: Flags) -> TestCase
     );
     let [before, after] = [old, new].map(Party::clients);
     prop_assert!(
-        !old.has_had_pending || after.counted.is_subset(&before.counted),
+         after.counted.is_subset(&before.counted),
         "a member has come to count"
     );
     prop_assert!(after.pending.is_disjoint(&before.counted), "a member has ceased to count");
