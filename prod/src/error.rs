@@ -10,6 +10,9 @@ use std::path::Path;
 use zipnet_facts::ExitCode;
 use zipnet_process::terminal;
 
+/// The exit code of a command that has seen neither a success nor a failure.
+pub(crate) const CANNOT_TELL: u8 = 3;
+
 /// The exit code of a command that ran to its end, or the error that stopped it.
 pub(crate) type Outcome = Result<u8, CliError>;
 

@@ -173,7 +173,7 @@ fn a_reader_that_gets_no_round_says_so() {
     // On a busy machine, the time can end before the reader has linked, which is an error.
     until("the reader has linked in time", || {
         let read = zipnet(&[&["tail", "--within=2s"], &flags[..]].concat());
-        (read.code == 0).then_some(read)
+        (read.code == 3).then_some(read)
     })
     .assert_stderr("no round has arrived");
 }

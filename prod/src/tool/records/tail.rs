@@ -15,7 +15,7 @@ use self::filter::Filter;
 use self::style::{Style, gap};
 use super::reader::ReaderFlags;
 use super::{evidence, message, reader, receipt};
-use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::error::{CANNOT_TELL, CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
 
 mod bookmark;
@@ -30,7 +30,8 @@ const CONNECT: Duration = Duration::from_secs(30);
 #[derive(clap::Args)]
 #[command(
     after_help = "Exit codes: 0 success, 1 a check failed (see standard error), fewer than --count rounds arrived, \
-        or a backlog was left unread, 2 invalid arguments, 78 invalid or missing value."
+        or a backlog was left unread, 2 invalid arguments, 3 no round arrived --within that time, \
+        78 invalid or missing value."
 )]
 pub(crate) struct Arguments {
     #[command(flatten)]
@@ -110,28 +111,31 @@ pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     let filter = Filter::new(arguments.skip_empty);
     let output =
         Output { style, filter, shows_time: arguments.time, shows_provisional: arguments.provisional };
+    let mut is_silent = false;
     let is_interrupted = tokio::select! {
-        outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
-        () = over => match count {
-            Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
-            None => {
-                if tally.rounds == 0 {
-                    terminal::to_stderr("warning: no round has arrived in that time");
-                }
-                Ok(true)
-            }
-        },
-        () = asked => Ok(true),
-        // The consumer has closed the pipe, which is a normal end.
-        () = terminal::cut_off() => Ok(false),
-    };
+            outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
+            () = over => match count {
+                Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
+                None => {
+    is_silent = tally.rounds == 0;
+    Ok(true)
+    }
+            },
+            () = asked => Ok(true),
+            // The consumer has closed the pipe, which is a normal end.
+            () = terminal::cut_off() => Ok(false),
+        };
     let is_behind = (has_start || arguments.resume.is_some()) && reader.is_behind();
     let closed = reader.close().await.map_err(CliError::from);
     let saved = bookmark.finish().await;
     if is_interrupted? && is_behind {
         return Err(reader::BEHIND.into());
     }
-    saved.and(closed).and_then(|()| tally.code())
+    let code = saved.and(closed).and_then(|()| tally.code())?;
+    if code == 0 && is_silent {
+        return Err("no round has arrived in that time").exit_code(CANNOT_TELL);
+    }
+    Ok(code)
 }
 
 /// Which rounds are printed, and how.

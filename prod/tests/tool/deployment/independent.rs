@@ -52,13 +52,20 @@ impl Folder {
         let output = self.on_machine(operator, arguments).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         let text = Vec::from_iter(text.split_whitespace()).join(" ");
-        assert!(matches!(output.status.code(), Some(0 | 1)), "{arguments}: {text}");
+        assert!(matches!(output.status.code(), Some(0 | 1 | 3)), "{arguments}: {text}");
         if output.status.success() { Ok(text) } else { Err(text) }
     }
 
     #[track_caller]
     pub(super) fn must(&self, operator: usize, arguments: &str) -> String {
         self.attempt(operator, arguments).expect(arguments)
+    }
+
+    /// Checks a folder in which nothing differs, and whose nodes do not run.
+    #[track_caller]
+    pub(super) fn cannot_tell(&self, operator: usize, folder: &str) {
+        let output = self.on_machine(operator, &format!("check {folder}")).output().unwrap();
+        assert_eq!(output.status.code(), Some(3), "{}", String::from_utf8_lossy(&output.stdout));
     }
 
     /// The command must name the cause, and write nothing.
@@ -245,7 +252,7 @@ fn only_a_servers_own_operator_makes_a_member_count() {
     world.must(1, "apply o1 o0/deployment.toml --install");
     world.fails(0, "count o0", "name them");
     world.must(0, "count o0 dana --install");
-    world.must(0, "check o0");
+    world.cannot_tell(0, "o0");
     world.edit("o1/deployment.toml", |_| world.read("o0/deployment.toml"));
     world.must(1, "apply o1 --force --overwrite --install");
     world.must(2, "apply o2 o0/deployment.toml --install");
@@ -374,7 +381,7 @@ fn a_cancelled_rotation_pins_the_running_server_again() {
 #[test]
 fn an_installation_asks_the_installed_binary_and_remembers_a_restart() {
     let world = founded();
-    world.must(1, "check o1");
+    world.cannot_tell(1, "o1");
     world.must(1, "set o1 --key-lifetime 5m");
     world.fails(1, "check o1", "this machine has other files");
     fs::create_dir_all(world.file("root1/usr/bin")).unwrap();
@@ -396,7 +403,7 @@ fn a_secret_that_contradicts_its_heading_is_refused_and_an_encrypted_one_is_igno
     world.edit("o1/server/secret", |_| world.read("o2/server/secret"));
     world.fails(1, "apply o1", "does not belong to the peer id");
     world.edit("o1/server/secret", |_| "-----BEGIN\nabcd\n-----END\n".to_owned());
-    world.must(1, "check o1");
+    world.cannot_tell(1, "o1");
     world.fails(3, "install o1/server --dry-run", "is not one line with a secret");
 }
 

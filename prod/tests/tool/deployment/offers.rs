@@ -70,14 +70,13 @@ impl Folder {
 fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_late() {
     let world = on_loopback();
     let mut nodes = Vec::from(NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[])));
-    assert!(world.until_says("check o1 --peers", "Nothing needs to change"));
+    assert!(world.until_says("check o1", "Nothing needs to change"));
 
     let removed = world.id("m4/client");
     let printed = world.must(0, "remove o0 m4 m5");
     assert!(printed.contains("apply FOLDER --from server-1"), "{printed}");
     assert!(!world.read("o0/server/offer.toml").contains("m4"));
-    assert!(world.until_says("check o1", "server-1: offers a change that this folder lacks"));
-    assert!(!world.until_says("check o1 --peers", "No file changes"));
+    assert!(!world.until_says("check o1", "server-1: offers a change that this folder lacks"));
     world.until_says("check o0", "server-2, server-3, aggregator-1: lacks a change");
     let status = || world.ok("status --format json --state-dir ./g/aggregator/state").stdout;
     until_fits("the aggregator's note", status, |status| status.contains("change-offered"));
@@ -96,7 +95,7 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
     world.must(0, "apply g --from server-2 --yes");
     world.until_says("check o0", "server-3: lacks a change");
     drop(nodes.remove(2));
-    assert!(!world.until_says("check o0 --peers", "server-3: unknown at present"));
+    assert!(!world.until_says("check o0", "server-3: unknown at present"));
     assert!(world.attempt(0, "apply o0 --from server-3").unwrap_err().contains("down or unreachable"));
     assert!(world.attempt(0, "apply o0 --from aggregator-1").unwrap_err().contains("is not a server"));
 }
@@ -129,7 +128,7 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
         assert!(!world.until_says("apply o1 --from server-1 --yes", cause));
         assert_eq!(world.read("o1/deployment.toml"), before);
     }
-    assert!(world.until_says("check o1", "server-1: offers an unusable description"));
+    assert!(!world.until_says("check o1", "server-1: offers an unusable description"));
 
     let offer = |old: &str, new: &str| world.forge_offer(&honest, old, new);
     offer("revisions = [", "revisions = [['max_absent', 9000],");
@@ -149,7 +148,7 @@ fn a_dishonest_offer_meets_the_guards_of_a_file() {
 fn an_offer_shows_its_statements_and_warns_of_a_server_that_none_names() {
     let world = on_loopback();
     let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
-    assert!(world.until_says("check o1 --peers", "Nothing needs to change"));
+    assert!(world.until_says("check o1", "Nothing needs to change"));
 
     let dry_run = "apply o1 --from server-3 --force --dry-run";
     world.must(0, "add o2 server a.test:1 --key k2");
@@ -181,14 +180,14 @@ fn an_offer_cannot_bring_back_a_server_whose_removal_is_unpublished() {
 fn a_server_that_is_no_longer_listed_does_not_keep_the_last_answer() {
     let world = on_loopback();
     let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
-    assert!(world.until_says("check o2 --peers", "Nothing needs to change"));
+    assert!(world.until_says("check o2", "Nothing needs to change"));
 
     let listed = ["o0", "o1"].map(|folder| world.id(&format!("{folder}/server"))).join(",");
     world.edit("o0/server/node.env", |settings| {
         let others = settings.lines().filter(|line| !line.starts_with("ZIPNET_ALLOWED_SERVERS="));
         format!("{}\nZIPNET_ALLOWED_SERVERS={listed}\n", Vec::from_iter(others).join("\n"))
     });
-    assert!(!world.until_says("check o2 --peers", "server-1: unknown"));
+    assert!(!world.until_says("check o2", "server-1: unknown"));
 }
 
 #[test]
@@ -205,10 +204,11 @@ fn simultaneous_changes_of_one_setting_are_named() {
 #[test]
 fn without_a_running_node_the_other_operators_are_unknown() {
     let world = founded();
-    let printed = world.must(1, "check o1");
+    world.cannot_tell(1, "o1");
+    let printed = world.attempt(1, "check o1").unwrap_err();
+    assert!(printed.contains("server: does not answer"), "{printed}");
     assert!(printed.contains("server-1, server-3, aggregator-1: unknown"), "{printed}");
     assert!(!printed.contains("Nothing needs to change"), "{printed}");
-    assert!(world.attempt(1, "check o1 --peers").is_err());
     assert!(world.attempt(1, "apply o1 --from server-1 --yes").unwrap_err().contains("as a file"));
 }
 

@@ -93,7 +93,7 @@ fn a_reader_is_on_every_list_without_counting() {
         assert_eq!(readers(&folder, node), [reader.as_str()]);
     }
     assert!(readers(&folder, "aggregator-2").contains(&reader));
-    folder.ok("deployment check ./");
+    folder.run("deployment check ./").assert_code(3);
 
     folder.ok("deployment remove ./ reader-1");
     assert!(readers(&folder, "server-1").is_empty() && !readers(&folder, "aggregator-1").contains(&reader));

@@ -49,7 +49,7 @@ fn a_new_member_gets_the_value_of_the_group() {
     folder.ok("deployment add ./ client").assert_stdout("client-1: ZIPNET_CADENCE is unset");
     assert_eq!(folder.settings("client-4")["CADENCE"], "2");
     folder.ok("deployment apply ./ --overwrite --force");
-    folder.ok("deployment check ./");
+    folder.run("deployment check ./").assert_code(3);
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_single_folder_does_not_stand_for_the_group() {
     let plain = folder.settings("client-2");
     std::fs::remove_dir_all(folder.file("client-2")).unwrap();
     append(&folder, "client-1", "ZIPNET_CADENCE=7 RUST_LOG=debug");
-    folder.ok("deployment check ./").assert_stdout("does not record ZIPNET_CADENCE=7");
+    folder.run("deployment check ./").assert_code(3).assert_stdout("does not record ZIPNET_CADENCE=7");
     folder.ok("deployment add ./ client");
     assert_eq!(folder.settings("client-3"), plain);
 }
@@ -81,5 +81,9 @@ fn a_misplaced_field_of_the_descriptor_warns() {
     folder.edit("descriptor.json", |text| text.replace("\"row_bytes", "\"min_servers\": 3, \"row_bytes"));
     folder.edit("deployment.toml", |text| text.replace("row_bytes", "min_operators = 1, row_bytes"));
     folder.ok("descriptor show ./descriptor.json").assert_stderr("`min_servers` inside `parameters`");
-    folder.ok("deployment check ./").assert_stdout("`min_servers`").assert_stdout("`min_operators`");
+    folder
+        .run("deployment check ./")
+        .assert_code(3)
+        .assert_stdout("`min_servers`")
+        .assert_stdout("`min_operators`");
 }

@@ -6,10 +6,11 @@ use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN
 use zipnet_process::terminal;
 
 use super::{install, offers, running};
-use crate::error::Outcome;
+use crate::error::{CANNOT_TELL, Outcome};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::node_folder::read_secret;
+use crate::tool::deployment::files::report::Verdict;
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::group;
 use crate::tool::deployment::rules::node::{Kind, port};
@@ -23,14 +24,12 @@ use crate::tool::writes::Files;
     after_help = "It also verifies that your own key is an operator, and asks your running nodes what they still \
         lack, and what the other operators have applied. Run it as root to include the nodes that are \
         installed on this machine.\n\n\
-        Exit codes: 0 nothing differs and no step is left, 1 otherwise."
+        Exit codes: 0 nothing differs and no step is left, 1 something differs, also at another operator, 3 it \
+        cannot tell, because a node does not answer."
 )]
 pub(crate) struct Arguments {
     /// The deployment folder.
     folder: PathBuf,
-    /// Also fail unless the other operators' nodes are known to have the same description.
-    #[arg(long)]
-    peers: bool,
 }
 
 pub(crate) async fn run(arguments: &Arguments) -> Outcome {
@@ -43,6 +42,8 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     let (outdated, running) = (install::outdated(&deployment), running::ask(&deployment).await);
     let steps = progress::remaining(&deployment.next, &running, |key| deployment.acts_for(key));
 
+    let answering = Vec::from_iter(running.iter().map(|node| node.folder.name.clone()));
+
     let Deployment { report, risks, applied, next, folders, files, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, &risk.to_string()));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));
@@ -53,6 +54,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
         );
     }
     for folder in folders.iter() {
+        if folder.kind <= Kind::Relay && folder.is_active() && !answering.contains(&folder.name) {
+            report.silent(&folder.name);
+        }
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
             report.differs(&folder.name, &format!("cannot start: {mistake}"));
         }
@@ -120,6 +124,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     let report = &deployment.report;
     let root = deployment.files.root();
     terminal::to_stdout(&(report.text(root, true) + &report.steps(root)));
-    let waits_for_peers = arguments.peers && report.has_open_peers();
-    Ok(u8::from(!report.is_settled() || waits_for_peers))
+    Ok(match report.verdict() {
+        Verdict::Agrees => 0,
+        Verdict::Differs => 1,
+        Verdict::Unknown => CANNOT_TELL,
+    })
 }

@@ -11,6 +11,7 @@ use super::select;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
+use crate::tool::deployment::files::report::Verdict;
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::offer::{NOT_LINKED, difference, examine};
@@ -64,6 +65,18 @@ impl Answers {
         let known = self.peers.get(&peer).ok_or("your running node does not list it yet")?;
         Ok((known.offer.as_ref().ok_or(NOT_LINKED)?, known.is_current))
     }
+
+    /// How a node's description compares with `own`, and that in words.
+    fn compare(&self, own: &Description, node: &Node) -> (Verdict, String) {
+        match self.of(node.peer) {
+            Err(reason) => (Verdict::Unknown, format!("unknown, because {reason}")),
+            Ok((offer, is_current)) => match difference(own, &node.name, offer, is_current) {
+                None => (Verdict::Agrees, "the same description".to_owned()),
+                Some(text) if is_current => (Verdict::Differs, text),
+                Some(text) => (Verdict::Unknown, text),
+            },
+        }
+    }
 }
 
 /// Adds to the report how each node of another folder compares with this one.
@@ -82,7 +95,19 @@ pub(super) async fn compare(deployment: &mut Deployment) {
         (false, false) => &[],
     };
 
-    let answers = Answers::ask(deployment).await;
+    let (asked, unasked): (Vec<_>, Vec<_>) = others.iter().partition(|node| askable.contains(&node.kind));
+
+    // An offer may be on its way, which matters only if nothing else is left.
+    let deadline = Instant::now() + PATIENCE;
+    let answers = loop {
+        let answers = Answers::ask(deployment).await;
+        let all_agree = asked.iter().all(|node| answers.compare(&deployment.next, node).0 == Verdict::Agrees);
+        if all_agree || deployment.report.verdict() != Verdict::Agrees || Instant::now() >= deadline {
+            break answers;
+        }
+        tokio::time::sleep(POLL).await;
+    };
+
     let applied = deployment.applied.revision().digest;
     for (folder, own) in &answers.own {
         if !askable.is_empty() && own.as_ref().is_none_or(|offer| offer.revision.digest != applied) {
@@ -91,18 +116,15 @@ pub(super) async fn compare(deployment: &mut Deployment) {
         }
     }
 
-    for node in others {
-        let difference = if askable.contains(&node.kind) {
-            match answers.of(node.peer) {
-                Ok((offer, is_current)) => difference(&deployment.next, &node.name, offer, is_current),
-                Err(reason) => Some(format!("unknown, because {reason}")),
-            }
-        } else {
-            Some("unknown, because this folder's nodes cannot ask it".to_owned())
-        };
-        let agrees = difference.is_none();
-        let state = difference.unwrap_or_else(|| "the same description".to_owned());
-        deployment.report.peer(&node.name, state, agrees);
+    for node in asked {
+        let (verdict, state) = answers.compare(&deployment.next, node);
+        deployment.report.peer(&node.name, state, verdict);
+    }
+    // No check could ever pass if these counted.
+    for node in unasked {
+        deployment
+            .report
+            .note(&node.name, "this folder's nodes cannot ask it, so its operator must run this check");
     }
 }
 

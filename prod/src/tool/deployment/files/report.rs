@@ -15,9 +15,20 @@ pub(crate) struct Report {
     notes: Grouped,
     /// How the other operators' descriptions compare with this one.
     peers: Grouped,
-    /// Whether any of those differs, or is unknown.
-    has_open_peers: bool,
+    /// The nodes of this folder that do not answer.
+    silent: Grouped,
+    /// The worst finding about any of these nodes.
+    verdict: Verdict,
     steps: Vec<String>,
+}
+
+/// What is known about a node or a folder, from the best to the worst.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Verdict {
+    #[default]
+    Agrees,
+    Unknown,
+    Differs,
 }
 
 /// Texts in the order of their arrival, each with the names that it concerns.
@@ -67,13 +78,19 @@ impl Report {
         self.notes.add(name, note.to_owned());
     }
 
-    pub(crate) fn peer(&mut self, name: &str, state: String, agrees: bool) {
+    pub(crate) fn peer(&mut self, name: &str, state: String, verdict: Verdict) {
         self.peers.add(name, state);
-        self.has_open_peers |= !agrees;
+        self.verdict = self.verdict.max(verdict);
     }
 
-    pub(crate) const fn has_open_peers(&self) -> bool {
-        self.has_open_peers
+    pub(crate) fn silent(&mut self, name: &str) {
+        self.silent
+            .add(name, "does not answer. It must run here, and only root can ask a service".to_owned());
+        self.verdict = self.verdict.max(Verdict::Unknown);
+    }
+
+    pub(crate) const fn verdict(&self) -> Verdict {
+        if self.is_settled() { self.verdict } else { Verdict::Differs }
     }
 
     /// Adds a step with its commands, which are never wrapped.
@@ -95,13 +112,13 @@ impl Report {
     }
 
     /// Whether it has at most notes.
-    pub(crate) const fn is_settled(&self) -> bool {
+    const fn is_settled(&self) -> bool {
         !self.has_changes() && self.differences.is_empty() && !self.has_steps()
     }
 
     /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
-        let is_done = self.is_settled() && !self.has_open_peers && self.notes.is_empty();
+        let is_done = self.verdict() == Verdict::Agrees && self.notes.is_empty();
         let unchanged = if is_done { "Nothing needs to change." } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
         for (heading, Grouped { entries, .. }) in [
@@ -111,6 +128,7 @@ impl Report {
             ),
             ("\nDiffers from the description (apply --overwrite replaces such edits):", &self.differences),
             ("\nCheck by hand:", &self.notes),
+            ("\nCannot tell:", &self.silent),
             ("\nOther nodes:", &self.peers),
         ] {
             lines.extend((!entries.is_empty()).then(|| heading.to_owned()));
