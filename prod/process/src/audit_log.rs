@@ -316,7 +316,6 @@ mod tests {
     use zipnet_core::crypto::key::NodeSecret;
     use zipnet_core::types::id::Role;
     use zipnet_link::control::control;
-    use zipnet_reports_format::audit_log;
 
     use super::*;
 
@@ -362,7 +361,7 @@ mod tests {
         close(&log);
         log.tell(&Fact::Departing);
         let [file] = &files(&folder)[..] else { panic!("one file") };
-        let mut read = audit_log::Reader::open(io::Cursor::new(fs::read(file).unwrap())).unwrap().unwrap();
+        let mut read = Reader::open(io::Cursor::new(fs::read(file).unwrap())).unwrap().unwrap();
         let entries = read.entries().unwrap();
         assert_eq!((entries.len(), read.damage()), (100, None));
         assert!(entries.iter().zip(0..).all(|(entry, seq)| entry.account.seq == seq));

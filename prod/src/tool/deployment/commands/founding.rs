@@ -16,7 +16,7 @@ use super::arguments::given_settings;
 use crate::error::{CliError, bail};
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::{Kind, Node};
-use crate::tool::deployment::rules::settings::{SHARED, Shared};
+use crate::tool::deployment::rules::settings::SHARED;
 use crate::tool::deployment::rules::traffic::{Group, Rounds, period, requirements};
 
 use crate::tool::descriptor::{self, client_settings, show};
