@@ -4,7 +4,6 @@
 //! aggregator. It stays owed through every later fault, except the loss of that disk. It is owed to a member that goes past
 //! it while every running aggregator should have it.
 
-use core::ops::Range;
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -245,6 +244,7 @@ impl Completeness {
     /// Follows a member's stream.
     pub(super) fn follow_member(&mut self, now: Time, member: &Member<'_>, read: &Read<'_>) {
         let state = self.node_mut(member.node);
+        let is_newcomer = state.cursor.is_none() && state.delivered.is_empty();
         let (log, skipped) = match *read {
             Read::Begins { positions, .. } => {
                 state.cursor = positions.last().map(|(log, round, _)| (*log, round.next()));
@@ -274,7 +274,11 @@ impl Completeness {
             },
             _ => return,
         };
-        self.skip(now, member, log, skipped);
+        let skipped = self.records.range((log, skipped.start)..(log, skipped.end)).map(|(place, _)| *place);
+        // A newcomer sees no hole before the oldest record of a history, so it cannot wait for what may still arrive there.
+        let wanted = skipped.filter(|place| !is_newcomer || self.is_in_every_history(place, member.cluster));
+        let owed = Vec::from_iter(wanted.filter(|place| self.excuse(now, member, place).is_none()));
+        self.node_mut(member.node).owed.extend(owed);
     }
 
     /// Follows a member's gaps. The error follows its name.
@@ -337,12 +341,6 @@ impl Completeness {
     /// A member without pins trusts the current roster.
     fn pins<'a>(&'a self, member: &Member<'a>) -> &'a [PeerId] {
         if member.pins.is_empty() { &self.records[&self.newest].servers } else { member.pins }
-    }
-
-    fn skip(&mut self, now: Time, member: &Member<'_>, log: LogId, rounds: Range<Round>) {
-        let skipped = self.records.range((log, rounds.start)..(log, rounds.end)).map(|(place, _)| *place);
-        let owed = Vec::from_iter(skipped.filter(|place| self.excuse(now, member, place).is_none()));
-        self.node_mut(member.node).owed.extend(owed);
     }
 
     /// Why a member may go past this record now, if it may.

@@ -1,3 +1,5 @@
+use core::ops::Range;
+
 use super::*;
 use crate::Start;
 use crate::observation::{Fault, Setting};
@@ -65,6 +67,20 @@ fn a_member_waits_for_a_record_that_the_servers_still_keep() {
     assert!(run.member_may_skip(9..10), "no history has it yet");
     run.rounds(5);
     assert!(run.completeness.check_member(run.now, &member(&run.cluster)).is_err());
+}
+
+#[test]
+fn a_newcomer_must_begin_with_what_the_history_has_then() {
+    for (rounds_before, holds) in [(3, true), (20, false)] {
+        let mut run = Run::new();
+        run.start("client-1");
+        run.rounds(rounds_before);
+        let newest = &record(rounds_before, Digest::default()).0;
+        run.read(&Read::Record { record: newest, confirmed: true, signers: &[] }).unwrap();
+        run.rounds(5);
+
+        assert_eq!(run.completeness.check_member(run.now, &member(&run.cluster)).is_ok(), holds);
+    }
 }
 
 #[test]
