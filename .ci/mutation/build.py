@@ -91,11 +91,9 @@ def number(probes: list[Site]) -> None:
 
 def reuse_dependencies() -> None:
     """Starts from the ordinary build. Sharing its folder would replace its crates with instrumented ones."""
-    if BINARY.parent.exists() or not (ROOT / "target/debug/deps").is_dir():
-        return
-    own = shutil.ignore_patterns("zipnet*", "libzipnet*", "integration-*")
-    for folder in ("deps", "build", ".fingerprint"):
-        shutil.copytree(ROOT / "target/debug" / folder, BINARY.parent / folder, ignore=own)
+    compiled = ROOT / "target/debug/build"
+    if compiled.is_dir() and not BINARY.parent.exists():
+        shutil.copytree(compiled, BINARY.parent / "build", ignore=shutil.ignore_patterns("zipnet*"))
 
 
 def write_copy(originals: dict[str, bytes], kept: dict[str, list[Site]]) -> Spans:

@@ -75,6 +75,20 @@ fn the_simulated_node_depends_on_no_unoptimized_crate() {
     }
 }
 
+/// The wrapper knows the dev profile by cargo's folders, which a new cargo may change.
+#[test]
+#[cfg(debug_assertions)]
+fn test_binaries_are_compiled_without_optimization() {
+    let binary = std::env::current_exe().unwrap();
+    let mut wrapper = std::process::Command::new(root().join(".cargo/rustc"));
+    let output = wrapper
+        .args(["echo", "--test", "--edition=2024", "--out-dir"])
+        .arg(binary.parent().unwrap())
+        .output()
+        .unwrap();
+    assert!(String::from_utf8(output.stdout).unwrap().contains("opt-level=0"));
+}
+
 #[test]
 fn all_state_that_tasks_share_is_documented() {
     let page = std::fs::read_to_string(root().join("docs/internals/architecture.md")).unwrap();
