@@ -428,10 +428,10 @@ mod tests {
             file.set_len(bytes).unwrap();
             file.set_modified(SystemTime::now() - age).unwrap();
         };
-        for (time, bytes) in [(1, FOLDER_BYTES / 2), (2, FOLDER_BYTES / 2), (3, 100)] {
+        for (time, bytes) in [(1, FOLDER_BYTES / 2), (2, FOLDER_BYTES / 2), (3, 4096)] {
             make(&name(time), &own, bytes, Duration::ZERO);
         }
-        make(&name(4), &own, 100, FOLDER_TIME * 2);
+        make(&name(4), &own, 4096, FOLDER_TIME * 2);
         // Neither their age nor their size counts.
         for (foreign, first) in [
             (&*name(5), &b"other"[..]),

@@ -27,6 +27,10 @@ fn a_pending_request_is_admitted_and_every_description_keeps_its_content() {
         folders.zipnet(&format!("deployment apply {owner} alice/deployment.toml")).assert_code(0);
         let [description, descriptor] =
             ["deployment.toml", "descriptor.json"].map(|it| format!("{owner}/{it}"));
+        if ["bob", "carol"].contains(&owner) {
+            assert!(folders.read(&description).contains("pending"), "another operator has added it");
+            folders.zipnet(&format!("deployment count {owner} {}", member("heidi"))).assert_code(0);
+        }
         let written = folders.read(&description);
         let (before, after) = written.split_once(&entry).unwrap();
         assert_eq!([before, after].concat(), stored(&description));

@@ -172,7 +172,7 @@ impl Run {
                 ("apply o0".to_owned(), false)
             }
             (Action::MergeLines, _) => {
-                new.clients.insert(self.new_member(&fresh));
+                new.clients.insert(format!("#zipnet:pending {}", self.new_member(&fresh)));
                 self.shell(&format!("cp -r copy{copy} branch-{fresh}"));
                 self.world.must(0, &format!("add branch-{fresh} client --request {fresh}.request"));
                 self.shell(&format!(

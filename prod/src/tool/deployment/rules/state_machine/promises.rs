@@ -67,7 +67,11 @@ pub(super) fn after_applying(old: &Party, new: &Party, flags: Flags) -> TestCase
         "a statement was undone"
     );
     let [before, after] = [old, new].map(Party::clients);
-    prop_assert!(after.counted.is_subset(&before.counted), "a member has come to count");
+    // Only servers count members.
+    prop_assert!(
+        old.kind != Kind::Server || after.counted.is_subset(&before.counted),
+        "a member has come to count"
+    );
     prop_assert!(after.pending.is_disjoint(&before.counted), "a member has ceased to count");
     if !flags.force {
         keeps_protections(old, new)?;
