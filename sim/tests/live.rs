@@ -366,10 +366,10 @@ fn a_binary_without_the_previous_release_says_how_to_get_it() {
 }
 
 #[test]
-fn only_other_round_parameters_are_passed_as_settings() {
+fn the_round_parameters_are_passed_as_settings() {
     let client = r#"say settings "settings=$ZIPNET_LAYOUT/$ZIPNET_NUM_SLOTS/$ZIPNET_ROW_BYTES.""#;
     for (params, expected) in
-        [("", "//"), ("num_slots = 32", "slots/32/"), ("layout = \"coded\"", "coded//32")]
+        [("", "slots/64/"), ("num_slots = 32", "slots/32/"), ("layout = \"coded\"", "coded//32")]
     {
         let cast = Cast { client, ..Cast::default() };
         let stage = Stage::new("shape", cast, &format!("params = {{ {params} }}\n{STARTS}"));

@@ -55,11 +55,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_warning_follows_the_rounds_in_a_row_and_else_those_since_the_start() {
-        for (rounds_in_a_row, finalized_count, warns) in
-            [(Some(2), 900, true), (Some(3), 900, false), (None, 2, true), (None, 3, false)]
-        {
-            let status = Status { rounds_in_a_row, finalized_count, ..Status::default() };
+    fn the_warning_follows_the_rounds_in_a_row() {
+        for (rounds_in_a_row, warns) in [(Some(2), true), (Some(3), false), (None, true)] {
+            let status = Status { rounds_in_a_row, finalized_count: 900, ..Status::default() };
             assert_eq!(just_joined(&status).is_some(), warns, "{status:?}");
         }
     }
