@@ -92,7 +92,7 @@ const fn link_error(error: transport::LinkError) -> old::LinkError {
         transport::LinkError::Unreachable => old::LinkError::Unreachable,
         transport::LinkError::TooLarge => old::LinkError::TooLarge,
         transport::LinkError::Violation(violation) => old::LinkError::Violation(
-            convert!(violation, new => old, Violation: TooLong, NoChannel, CutOff, SecondStream),
+            convert!(violation, transport => old, Violation: TooLong, NoChannel, CutOff, SecondStream),
         ),
     }
 }
@@ -139,7 +139,8 @@ impl old::Connection for Old<SimConnection> {
     }
 
     fn send(&self, channel: old::Channel, message: Bytes) -> Result<(), old::LinkError> {
-        let channel = convert!(channel, old => new, Channel: Control, Consensus, Bulk, Protocol, Datagram);
+        let channel =
+            convert!(channel, old => transport, Channel: Control, Consensus, Bulk, Protocol, Datagram);
         self.0.send(channel, message).map_err(link_error)
     }
 
@@ -149,7 +150,10 @@ impl old::Connection for Old<SimConnection> {
 
     async fn receive(&self) -> Result<(old::Channel, Bytes), old::LinkError> {
         let (channel, message) = self.0.receive().await.map_err(link_error)?;
-        Ok((convert!(channel, new => old, Channel: Control, Consensus, Bulk, Protocol, Datagram), message))
+        Ok((
+            convert!(channel, transport => old, Channel: Control, Consensus, Bulk, Protocol, Datagram),
+            message,
+        ))
     }
 
     fn close(&self, code: u32) {
