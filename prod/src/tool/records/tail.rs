@@ -113,18 +113,18 @@ pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         Output { style, filter, shows_time: arguments.time, shows_provisional: arguments.provisional };
     let mut is_silent = false;
     let is_interrupted = tokio::select! {
-            outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
-            () = over => match count {
-                Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
-                None => {
-    is_silent = tally.rounds == 0;
-    Ok(true)
-    }
-            },
-            () = asked => Ok(true),
-            // The consumer has closed the pipe, which is a normal end.
-            () = terminal::cut_off() => Ok(false),
-        };
+        outcome = follow(&mut reader, output, folders, &mut bookmark, limits, &mut tally) => outcome.map(|()| false),
+        () = over => match count {
+            Some(count) => Err(format!("timed out waiting for rounds: received {} of {count}{}", tally.printed(), tally.skipped_remark()).into()),
+            None => {
+                is_silent = tally.rounds == 0;
+                Ok(true)
+            }
+        },
+        () = asked => Ok(true),
+        // The consumer has closed the pipe, which is a normal end.
+        () = terminal::cut_off() => Ok(false),
+    };
     let is_behind = (has_start || arguments.resume.is_some()) && reader.is_behind();
     let closed = reader.close().await.map_err(CliError::from);
     let saved = bookmark.finish().await;
