@@ -18,7 +18,7 @@ from .pages import Command, Follow, Page, Session
 FIRST_PAGE = "start-an-instance"
 HOST = re.compile(r"(new)?(server|aggregator|relay|client|member)(\d+)|releaser")
 # These commands are safe to repeat, so they run until they show what the page expects.
-QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|wait|deployment count)\b")
+QUERY = re.compile(r"journalctl |curl |zipnet (status|members|nodes|plan|health|wait)\b")
 # This only ends a hang.
 QUERY_SECONDS = 240
 # A routine step must take effect sooner.

@@ -3,11 +3,10 @@
 import asyncio
 import contextlib
 import os
-import re
 import shlex
 import signal
 import sys
-from asyncio.subprocess import PIPE, STDOUT
+from asyncio.subprocess import DEVNULL, PIPE, STDOUT
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +17,7 @@ from .systemd import TIMING, Systemd
 
 # This only ends a hang.
 COMMAND_SECONDS = 330
+QUESTIONS_MAX = 8
 
 
 @dataclass
@@ -36,23 +36,26 @@ class Host:
             "DESTDIR": str(layout.root),
             "HOME": str(layout.path("/root/")),
         }
-        # The operator agrees to a change that another one offers.
-        answer = b"yes\n" if re.search(r"deployment apply .*--from ", command) else b""
+        # At a terminal, the operator agrees to what `apply` asks.
+        keyboard, terminal = os.openpty()
+        os.write(keyboard, b"yes\n" * QUESTIONS_MAX)
         shell = await asyncio.create_subprocess_exec(
             *("bash", "--norc", "-euo", "pipefail", "-c", script),
             env=variables | environment,
             cwd=folder,
-            stdin=PIPE,
+            stdin=terminal if "deployment apply " in command else DEVNULL,
             stdout=PIPE,
             stderr=STDOUT,
             start_new_session=True,
         )
         try:
             async with asyncio.timeout(COMMAND_SECONDS):
-                output, _ = await shell.communicate(answer)
+                output, _ = await shell.communicate()
         except TimeoutError:
             raise Failure(f"{layout.host}$ {command}\ndid not end within {COMMAND_SECONDS} s") from None
         finally:
+            os.close(keyboard)
+            os.close(terminal)
             if shell.returncode is None:
                 with contextlib.suppress(ProcessLookupError):
                     os.killpg(shell.pid, signal.SIGKILL)

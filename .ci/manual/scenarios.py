@@ -13,9 +13,9 @@ from .staging import Staging
 # Verbs for what happens to an operator. They need no command.
 EVENTS = {"crash", "partition", "heal", "wait"}
 COMMANDS = {
-    "start": r"systemctl (start|restart|enable --now)|image boot| --start| --restart|--install-service",
-    "stop": r"systemctl (stop|restart|disable --now)| --restart|deployment retire",
-    "restart": r"systemctl (--user )?restart| --restart|--install-service",
+    "start": r"systemctl (start|restart|enable --now)|image boot| --start|restarted zipnet-|--install-service",
+    "stop": r"systemctl (stop|restart|disable --now)|restarted zipnet-|deployment retire",
+    "restart": r"systemctl (--user )?restart|restarted zipnet-|--install-service",
     # In scenarios, an upgrade also sets the round parameters.
     "upgrade": r"apt (install|upgrade)|image boot|IMAGE=/|deployment set .*--row-bytes",
     "wipe": r"deployment retire|(mv|rm -r) /var/lib/private/zipnet/",
@@ -29,7 +29,7 @@ COMMANDS = {
     "publish-statement": r"deployment publish ",
     "set-descriptor": r"(deployment apply|zipnet join) .*--fingerprint",
     "change-address": r"mv \$dir ",
-    "allow-clients": r"updated allowed-clients|deployment count",
+    "allow-clients": r"updated allowed-clients",
     "allow-servers": r"updated allowed-servers",
     "set-env ZIPNET_NEW_LOG": r"new-log\.conf",
     "set-env ZIPNET_RELAYS": r"updated ZIPNET_RELAYS|--relays ",

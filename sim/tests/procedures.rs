@@ -61,6 +61,19 @@ fn a_deployment_starts_no_new_log_by_itself() {
 }
 
 #[test]
+fn a_founder_starts_a_log_only_once_every_other_server_has_shown_that_it_has_none() {
+    let stop = format!("{STOP_ALL}\nmax_pause = '5m'");
+    let start = |others: &str| {
+        format!(
+            "do = [{{ start = {{ node = 'server-1', state = 'empty', env = {{ ZIPNET_FOUNDER = 'true' }} }} }}, \
+             {{ start = {{ node = {others}, state = 'empty' }} }}]\nuntil.leader = {{ within = '1m' }}"
+        )
+    };
+    has(&output(&procedure(THREE, &[&stop, &start("'server-2'")]), 2, 6), "timed out");
+    output(&procedure(THREE, &[&stop, &start("['server-2', 'server-3']"), ROUNDS]), 4, 0);
+}
+
+#[test]
 fn clients_require_every_operator_unless_the_file_says_otherwise() {
     let steps = [
         "do.publish-statement = { operator = 'server-3' }",

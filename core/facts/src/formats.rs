@@ -80,8 +80,8 @@ pub const ARCHIVE: Format<'static> = Format::new("archive", archive::VERSION);
 const _: () = assert!(ARCHIVE.is_named_by(archive::HEADER.as_bytes()));
 /// The messages that `zipnet join` keeps.
 pub const CONVERSATION: Format<'static> = Format::new("conversation", 2).reads_from(1);
-/// The description that a node offers to its peers.
-pub const OFFER: Format<'static> = Format::new("offer", 1);
+/// The description that a node offers to its peers. Version 2 also has members' names, which only servers get.
+pub const OFFER: Format<'static> = Format::new("offer", 2).reads_from(1);
 /// Scenario files. Version 1 simulates an open instance by default, and version 2 a deployment.
 pub const SCENARIO: Format<'static> = Format::new("scenario", 2).reads_from(1);
 /// Traces of simulated runs. Version 1 has Rust debug text in place of typed effects.

@@ -370,6 +370,9 @@ variables! {
     FIRST_VOTERS = "ZIPNET_FIRST_VOTERS", SERVER, SERVER_COUNT, Unset::Value("3"),
         "Number of voting servers required before the first round of a new log",
         [Default, Shared, Never, Restart, Node];
+    FOUNDER = "ZIPNET_FOUNDER", SERVER, Holds::Flag, Unset::Value("false"),
+        "Start the first log, once all other servers are linked and none has one",
+        [Generated, Own, Never, NextStart, Node];
     NEW_LOG = "ZIPNET_NEW_LOG", SERVER, Holds::Flag, Unset::Value("false"),
         "Start a new log: set existing state aside, and do not join any other log",
         [Default, Own, Enabling, Restart, Node];

@@ -62,8 +62,9 @@ pub use self::mistake::{ConfigError, Warning};
 pub(crate) use self::parameters::parameter_differences;
 pub use self::parameters::{PARAMETER_VARIABLES, parameter_settings, read_parameters};
 pub use self::peer_list::{
-    ClientList, PENDING_PREFIX, READER_PREFIX, list_lines, parse_allowed_clients, parse_allowed_servers,
-    parse_client_list, parse_peer_line, parse_peer_list,
+    ACCEPTED_PREFIX, BOT_PREFIX, ClientList, PENDING_PREFIX, READER_PREFIX, list_lines,
+    parse_allowed_clients, parse_allowed_servers, parse_client_list, parse_marked_clients, parse_peer_line,
+    parse_peer_list,
 };
 pub use self::plain::{is_harmless, is_path, is_plain_name, is_plain_value};
 pub use self::proxy::{Proxy, ProxyChoice, ProxyProtocol, ProxySettings, ProxySource};
@@ -147,6 +148,8 @@ pub struct Config {
     pub allowed_clients_file: Option<String>,
     /// The pending clients in that file.
     pub pending_clients: BTreeSet<PeerId>,
+    /// Those of them that a server counts once they take part.
+    pub accepted_clients: BTreeSet<PeerId>,
     /// The readers in that file.
     pub allowed_readers: BTreeSet<PeerId>,
     /// `ZIPNET_METRICS`; `None`: off.
@@ -203,6 +206,8 @@ pub struct ServerPart {
     pub first_voters: u32,
     /// `ZIPNET_NEW_LOG`: start a log, set older state aside, and yield to no other log.
     pub new_log: bool,
+    /// `ZIPNET_FOUNDER`: start the first log, once all other servers turn out to have none.
+    pub is_founder: bool,
 }
 
 impl ServerPart {
@@ -359,6 +364,7 @@ impl Config {
                 allowed_clients: has_list.then(|| Arc::new(clients.counted)),
                 allowed_clients_file,
                 pending_clients: clients.pending,
+                accepted_clients: clients.accepted,
                 allowed_readers: clients.readers,
                 metrics,
                 log_filter,
@@ -428,6 +434,7 @@ impl Config {
         Some(ClientList {
             counted: self.allowed_clients.as_deref()?.clone(),
             pending: self.pending_clients.clone(),
+            accepted: self.accepted_clients.clone(),
             readers: self.allowed_readers.clone(),
         })
     }
@@ -436,6 +443,7 @@ impl Config {
     pub fn set_client_list(&mut self, list: ClientList) {
         self.allowed_clients = Some(Arc::new(list.counted));
         self.pending_clients = list.pending;
+        self.accepted_clients = list.accepted;
         self.allowed_readers = list.readers;
     }
 

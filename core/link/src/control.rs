@@ -18,6 +18,7 @@ use zipnet_core::client::PublishError;
 use zipnet_core::committee::parts::Entries;
 use zipnet_core::crypto::key::Signature;
 use zipnet_core::machine::{Outcome, Report, RequestId};
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::signatures::attestation::Gate;
 use zipnet_core::signatures::checkpoint::Checkpoint;
 use zipnet_core::signatures::descriptor::{Invalid, Operators, Statement};
@@ -52,6 +53,7 @@ pub enum Control {
     Approve(PeerId),
     Refuse(BTreeSet<PeerId>),
     ListClients(ClientList),
+    AllowAbsent(MaxAbsent),
     AllowServers(BTreeSet<PeerId>),
     ShowCheckpoint(Checkpoint, Signature),
     Clients { begins: String, reply: oneshot::Sender<Vec<PeerId>> },
@@ -345,6 +347,11 @@ impl Handle {
     /// Like [`Handle::allow_clients`], for a list that may have pending clients and readers.
     pub fn list_clients(&self, list: ClientList) {
         self.send(Control::ListClients(list));
+    }
+
+    /// Replaces a server's `ZIPNET_MAX_ABSENT`, for the lifetime of the process.
+    pub fn allow_absent(&self, most: MaxAbsent) {
+        self.send(Control::AllowAbsent(most));
     }
 
     /// Replaces the server allow-list of a server, for the lifetime of the process. Voters keep their votes.

@@ -421,7 +421,7 @@ impl<H: Host> Endpoint<H> {
                 drop(reply.send(KnownOffers { own: self.own_offer(), peers: self.peer_offers() }));
             }
             // The rest are requests that this role does not serve.
-            Control::Nodes(reply) => drop(reply.send(Nodes { nodes: Vec::new(), complete: true })),
+            Control::Nodes(reply) => drop(reply.send(Nodes { complete: true, ..Nodes::default() })),
             Control::Transfer { reply, .. } => _ = reply.send(Err(NoTransfer::NotLeader(None))),
             Control::Clients { reply, .. } => drop(reply.send(Vec::new())),
             Control::Parts { reply, .. } => drop(reply.send(None)),
@@ -433,6 +433,7 @@ impl<H: Host> Endpoint<H> {
             | Control::Approve(_)
             | Control::Refuse(_)
             | Control::ListClients(_)
+            | Control::AllowAbsent(_)
             | Control::AllowServers(_)
             | Control::ShowCheckpoint(..) => {}
         }

@@ -151,6 +151,8 @@ pub struct Status {
     pub max_absent: Option<u32>,
     /// A server's pending clients by their peer id, and whether each took part in the last round.
     pub pending_clients: BTreeMap<String, bool>,
+    /// The clients that a server's list marks as accepted, by their peer id, and whether each counts by now.
+    pub accepted_clients: BTreeMap<String, bool>,
     /// How many consecutive first rounds have a confirmed record that lists a client. It is 0 after any absence.
     pub rounds_in_a_row: Option<u64>,
     /// A client's `ZIPNET_SEND_DELAY`.
@@ -273,6 +275,7 @@ impl Status {
         let causes: Vec<_> = causes(view).iter().map(Diagnostic::of).collect();
         let refusals = server.iter().flat_map(|server| &server.exclusions.refusals);
         let pending = server.iter().flat_map(|server| &server.admission.pending);
+        let accepted = server.iter().flat_map(|server| &server.admission.accepted);
         Self {
             instance: common.instance.clone(),
             parameters: common.params,
@@ -302,6 +305,7 @@ impl Status {
             listed_clients: server.and_then(|server| server.listed_clients),
             max_absent: server.and_then(|server| server.max_absent),
             pending_clients: pending.map(|(client, is_present)| (client.to_string(), *is_present)).collect(),
+            accepted_clients: accepted.map(|(client, counts)| (client.to_string(), *counts)).collect(),
             rounds_in_a_row: client.map(|client| client.rounds_in_a_row),
             send_delay: client.map(|client| client.send_delay),
             min_servers: server.and_then(|server| server.min_servers),

@@ -127,6 +127,7 @@ async fn play(clients: usize, rounds: u64) -> Took {
         allowed_clients: None,
         allowed_clients_file: None,
         pending_clients: [].into(),
+        accepted_clients: [].into(),
         attestation: Attestation::default(),
         wanted: Wanted::default(),
         tuning: Tuning::default(),

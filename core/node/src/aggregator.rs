@@ -22,7 +22,7 @@ use zipnet_core::types::time::Time;
 use zipnet_link::config::{AggregatorPart, Config};
 use zipnet_link::connection::admit::ConnectionId;
 use zipnet_link::connection::admit::evidence::Question;
-use zipnet_link::connection::frame::{Frame, Refusal, Shortage};
+use zipnet_link::connection::frame::{ABSENT_MAX, Frame, Refusal, Shortage, Vitals};
 use zipnet_link::control::{Control, Controls, Exit};
 use zipnet_link::drivers::runner::Runner;
 use zipnet_link::endpoint::driver::{Counterparts, DialTargets, Driver, Handshake, Peers, Status};
@@ -148,18 +148,19 @@ impl<W: Observer, C: Checks> AggregatorDriver<W, C> {
         self.mailbox.spawn(async { Some(Mail::History(TaskResult::Downloaded(answer.await.ok()?.chunk))) });
     }
 
-    /// Whether too few clients are linked for the open round, or a server says that too few are registered to open one.
+    /// Whether too few clients are linked for the open round, or a server says that too few are registered or count.
     fn shortage(&self, node: &Node<W, C>) -> Option<Shortage> {
         let aggregator = &self.runner.machine;
         // A standby does not know who is online.
         let registered = aggregator.registry()?.len();
         let servers = node.links.peers(Role::Server).filter(|server| aggregator.believes(server));
-        let needed = servers.filter_map(|server| Some(node.links.link(&server)?.shortage?.needed)).max();
+        let claim =
+            servers.filter_map(|server| node.links.link(&server)?.shortage).max_by_key(|claim| claim.needed);
         let in_round = || {
             let (header, turnout) = aggregator.header().zip(aggregator.turnout())?;
             Shortage::of(header.clients.count.saturating_sub(turnout.absent), header.min_participants)
         };
-        needed.map_or_else(in_round, |needed| Shortage::of(registered, needed))
+        claim.map_or_else(in_round, |claim| Shortage::of(registered.min(claim.online), claim.needed))
     }
 
     /// Answers with the quotes that this node holds, and requests those of relayed clients from their relays.
@@ -262,7 +263,9 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for AggregatorDriver<W, C> {
         frame: Frame,
     ) -> Option<Frame> {
         if survey::is_asked(node, self, id, &frame) {
-            node.links.send(id, &Frame::Vitals(survey::vitals(node, None)));
+            let mut absent = self.runner.machine.absent_clients();
+            absent.truncate(ABSENT_MAX);
+            node.links.send(id, &Frame::Vitals(Vitals { absent, ..survey::vitals(node, None) }));
         }
         self.survey.note(peer, &frame);
         match frame {

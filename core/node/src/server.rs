@@ -22,6 +22,7 @@ mod links;
 pub mod members;
 mod membership;
 pub mod migration;
+pub mod newcomers;
 pub mod plan;
 mod start;
 mod state_machine;
@@ -60,6 +61,7 @@ use self::heartbeats::{HEARTBEAT, Heartbeats};
 use self::leader_contact::{LeaderContact, QuorumContact};
 use self::links::{LinkedServer, Routes};
 use self::membership::Strangers;
+use self::newcomers::Newcomers;
 use self::state_machine::Member;
 use self::unjoined::Founding;
 use crate::consensus::{self, Consensus};
@@ -93,6 +95,8 @@ enum ServerEvent {
     /// The commit index is synced, so this record signature may be proposed. Otherwise a restart could make the server
     /// sign a second record for the round.
     CommitSynced(Command),
+    /// The file of [`newcomers`] now lists these clients, or could not be written.
+    NewcomersSaved(std::io::Result<BTreeSet<PeerId>>),
 }
 
 /// Why a server restarts within its process.
@@ -137,6 +141,7 @@ pub(crate) async fn run<W: Observer, C: Checks>(
                 config.set_client_list(list);
             }
             part.allowed = driver.part.allowed.take();
+            part.max_absent = driver.part.max_absent;
             orders = core::mem::take(&mut driver.orders);
             (driver.me, restart)
         };
@@ -203,6 +208,7 @@ struct ServerDriver<W: Observer, C: Checks> {
     reach: Reach,
 
     strangers: Strangers,
+    newcomers: Newcomers,
     /// Whether the state that was read from the disk has been logged.
     restored: bool,
     /// The voters that are not on the operator's allow-list.
@@ -336,9 +342,11 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 self.orders.refused = Some(clients.clone());
                 lock(&self.member).handle(server::Input::Refuse { clients });
             }
-            Control::ListClients(_) => {
+            Control::ListClients(_) => self.list_clients(node),
+            Control::AllowAbsent(most) => {
+                self.part.max_absent = Some(most);
                 let mut member = lock(&self.member);
-                start::list_clients(&node.host, &node.config, &mut member.server);
+                member.server.allow_absent(most);
                 member.handle(Input::Tick);
             }
             Control::AllowServers(servers) => self.allow_servers(node, servers),
@@ -409,6 +417,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
                 self.update_trusted(node);
             }
             Some(ServerEvent::CommitSynced(command)) => self.propose(node, command),
+            Some(ServerEvent::NewcomersSaved(result)) => self.newcomers_saved(node, result),
         }
     }
 
@@ -424,10 +433,12 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
         self.review_membership(node);
         self.review_reach(node, now);
         self.look_for_cut_links(now);
+        self.review_newcomers(node);
         let shortage = {
             let server = &lock(&self.member).server;
             let clients = server.committee().clients().len();
-            Shortage::of(clients, server.round_floor().max(server.participant_floor()))
+            let uncounted = || server.shortfall().and_then(|round| Shortage::of(round.counted, round.floor));
+            Shortage::of(clients, server.round_floor().max(server.participant_floor())).or_else(uncounted)
         };
         self.shortage.update(node, &[Role::Aggregator], shortage);
     }

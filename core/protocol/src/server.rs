@@ -25,7 +25,7 @@ use self::late_servers::LateServers;
 pub use self::max_absent::MaxAbsent;
 pub use self::pace::Pace;
 use self::pending_clients::PendingClients;
-pub use self::pending_clients::Shortfall;
+pub use self::pending_clients::{ACTIVE_ROUNDS, Shortfall};
 use self::presence::Presence;
 use self::promises::Promises;
 use self::rate_limiter::{RateLimiter, RequestKind};

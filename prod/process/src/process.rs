@@ -451,10 +451,8 @@ async fn start_endpoints(
         }
         Err(reason) => return Err(NoStart::failed_to("open the admin socket", &reason)),
     };
-    drop(tokio::spawn(observation::serve(
-        socket,
-        admin::routes(observed, refusals).merge(listening.route()).merge(started.route()),
-    )));
+    let routes = started.routes(observed.handle.clone()).merge(listening.route());
+    drop(tokio::spawn(observation::serve(socket, routes.merge(admin::routes(observed, refusals)))));
     Ok(())
 }
 

@@ -267,8 +267,8 @@ fn request(
     terminal::to_stdout(&format!(
         "peer id: {peer}\n\
          Send the operators this file under your name. It holds no secret:\n  {}\n\
-         If the instance already runs, they admit you with `add client --pending`.\n\
-         If you have lost your secret, they replace it with `rotate --pending`.\n\
+         Every server's operator sees that name and when you are online, and could\n\
+         pass that on. If you have lost your secret, they replace it with `rotate`.\n\
          With the descriptor, and its fingerprint from an operator whom you trust, run:\n  \
          zipnet join descriptor.json --fingerprint DIGITS{option}\n",
         word(copy.unwrap_or(&path.join(memberships::REQUEST)))

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use zipnet_core::types::id::Role;
+use zipnet_core::types::id::{PeerId, Role};
+use zipnet_link::control::KnownOffers;
 use zipnet_process::admin;
 use zipnet_transport::addresses::instance_folder;
 
@@ -69,6 +70,12 @@ impl Target {
             }
             admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect::<String>().into()),
         }
+    }
+
+    /// What a server's operator calls the members. It is empty for any other node, and over the network.
+    pub(super) async fn member_names(&self) -> BTreeMap<PeerId, String> {
+        let KnownOffers { own, .. } = self.page("/offers").await.unwrap_or_default();
+        own.map(|offer| offer.names().members).unwrap_or_default()
     }
 
     /// A page, parsed as JSON.

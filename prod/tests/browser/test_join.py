@@ -229,7 +229,7 @@ class Join(unittest.TestCase):
         # A newcomer gets the messages that only the history still has.
         grace = self.member("grace")
         shutil.copy(grace.printed(r"^  (\S+\.request)$"), OUT / "grace.request")
-        zipnet("deployment", "add", "group", "client", "--request", "grace.request", "--pending")
+        zipnet("deployment", "add", "group", "client", "--request", "grace.request")
         oldest = self.open(grace.address()).locator("#entries .message").last
         expect(oldest).to_contain_text(re.compile("Shall we meet.*before "))
         self.assertEqual(grace.stop(), 0)

@@ -100,9 +100,6 @@ fn compose_mounts_the_deployments_own_files() {
     );
 
     let deployment = folder.join("deployment");
-    let home = variables([("HOME", scratch.path().to_str().unwrap())]);
-    run("zipnet", &["deployment", "apply", deployment.to_str().unwrap(), "--founded"], &home).assert_code(0);
-
     for (name, node) in NODES {
         let role = role(name);
         let service = compose.split(&format!("\n  {name}:\n")).nth(1).unwrap();
@@ -133,7 +130,7 @@ fn kubernetes_gets_settings_that_every_node_starts_with() {
     for (name, _) in NODES {
         assert!(kubernetes.contains(&format!("name: zipnet-{}\n", role(name))));
         let text = fs::read_to_string(mount.join(name)).unwrap();
-        assert!(!text.contains("--founded"), "that command would not reach this copy:\n{text}");
+        assert!(role(name) != "server" || text.contains("\nZIPNET_BOOTSTRAP="), "{text}");
         fs::write(&config, text.replace("/etc/zipnet", mount.to_str().unwrap())).unwrap();
         assert_starts(&folder, name, &config, scratch.path());
     }

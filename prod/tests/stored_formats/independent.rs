@@ -22,6 +22,7 @@ fn a_pending_request_is_admitted_and_every_description_keeps_its_content() {
         .zipnet("deployment request heidi client --instance acme.fixtures")
         .assert_stdout(&member("heidi"));
     folders.zipnet("deployment add alice client --request requests/heidi.request").assert_code(0);
+    folders.zipnet("deployment count alice heidi").assert_code(0);
     let entry = format!("  \"{}\",\n", member("heidi"));
     for owner in ["alice", "bob", "carol", "dave"] {
         folders.zipnet(&format!("deployment apply {owner} alice/deployment.toml")).assert_code(0);
@@ -124,7 +125,7 @@ fn an_installed_node_refuses_an_older_folder_and_takes_an_update() {
         .assert_code(1)
         .assert_stderr("this folder is older")
         .assert_stderr(&format!("admits client {:.10} again", member("grace")));
-    folders.zipnet("deployment add alice client --request requests/heidi.request --install").assert_code(0);
+    folders.zipnet("deployment add alice client --request requests/heidi.request").assert_code(0);
     assert!(folders.read("machine/etc/zipnet-public/acme/allowed-clients").contains(&member("heidi")));
 }
 

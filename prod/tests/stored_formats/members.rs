@@ -48,7 +48,7 @@ fn an_installed_server_keeps_its_pending_member() {
 
     let list = "machine/etc/zipnet-public/acme/allowed-clients";
     let removed = format!("{}\n", folders.requester("requests/erin.request"));
-    folders.zipnet("deployment remove alice erin --install").assert_code(0);
+    folders.zipnet("deployment remove alice erin").assert_code(0);
     assert_eq!(folders.read(list), stored(list).replace(&removed, ""));
     let pending = format!("#zipnet:pending {}", folders.requester("requests/grace.request"));
     assert!(folders.read(list).contains(&pending));

@@ -16,6 +16,7 @@ mod defaults;
 mod history;
 mod independent;
 mod install;
+mod newcomers;
 mod offers;
 mod private;
 mod running;

@@ -36,12 +36,13 @@ impl Deref for Folder {
 
 /// The files that a node creates besides its databases, in removal order. After an interrupted removal, the remaining
 /// files still identify the folder's owner.
-const FILES: [&str; 13] = [
+const FILES: [&str; 14] = [
     zipnet_link::state_files::remembered::FILE,
     zipnet_link::state_files::succession::FILE,
     zipnet_node::server::founding::FILE,
     zipnet_link::connection::admit::edition::FILE,
     zipnet_node::server::kept::FILE,
+    zipnet_node::server::newcomers::FILE,
     zipnet_link::config::descriptor::STATEMENTS_FILE,
     LEGACY_IDS,
     PORT,

@@ -7,6 +7,7 @@
 
 mod algebra;
 mod authors;
+mod counting;
 mod senders;
 mod series;
 
@@ -79,6 +80,7 @@ pub struct Anonymity {
     writers: LiteMap<usize, Writer>,
     senders: Senders,
     promises: Promises,
+    counting: counting::Counting,
     /// How many finalized rounds had an anonymity set of each size. A round counts with the smallest set of any honest
     /// server in its roster.
     crowds: BTreeMap<u64, u64>,
@@ -168,7 +170,10 @@ impl Property for Anonymity {
         }
         match subject.role {
             Role::Client => self.senders.see(subject.node, seen),
-            Role::Server => self.promises.see(subject.peer, seen),
+            Role::Server => {
+                self.counting.see(subject.peer, seen).map_err(|what| format!("{} {what}", subject.name))?;
+                self.promises.see(subject.peer, seen, || self.counting.newcomers(&subject.peer));
+            }
             Role::Aggregator => {}
         }
         if subject.role == Role::Client && !self.byzantine.contains(&subject.peer) {

@@ -85,8 +85,8 @@ pub(crate) async fn act<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResul
             descriptors::set_descriptor(run, node, floors, operators.as_ref()).await
         }
         Do::EndLogs { from, operators } => descriptors::end_logs(run, from, operators.as_ref()).await,
-        Do::AllowClients { node, clients, pending } => {
-            descriptors::allow_clients(run, node, clients.as_ref(), pending.as_ref()).await
+        Do::AllowClients { node, clients, pending, accepted } => {
+            descriptors::allow_clients(run, node, clients.as_ref(), pending.as_ref(), accepted.as_ref()).await
         }
         Do::AllowServers { node, servers } => descriptors::allow_servers(run, node, servers).await,
 

@@ -9,6 +9,7 @@ use openraft_rt::AsyncRuntime as _;
 use zipnet_core::types::id::{Digest, PeerId, Role};
 use zipnet_link::config::{Config, Part};
 use zipnet_link::connection::offer::{Offer, PeerOffer, Revision};
+use zipnet_link::status::ServerStatus;
 use zipnet_link::status::Status;
 use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_world::runtime::SimRuntime;
@@ -206,7 +207,8 @@ impl Machines {
                 ("description-unknown", false),
             ]
         } else {
-            vec![("description-unknown", true)]
+            let is_retired = |row: &ServerStatus| row.peer == peer.to_string() && row.standing == "retired";
+            vec![("description-unknown", !own.status.servers.iter().any(is_retired))]
         };
 
         let has_note = |name: &str| {

@@ -143,7 +143,7 @@ fn the_table_of_nodes_has_each_member_once_with_its_vitals() {
         expected.push((aggregator.id().to_string(), "aggregator".to_owned(), aggregator.address().0));
 
         for node in [&deployment.servers[1], aggregator] {
-            let Nodes { nodes, complete } = survey(node).await;
+            let Nodes { nodes, complete, .. } = survey(node).await;
             assert!(complete && nodes.iter().all(|row| row.linked && row.uptime_s.is_some()), "{nodes:?}");
             assert!(nodes[..2].iter().all(|row| row.lag.is_some()), "{nodes:?}");
             let rows = nodes.into_iter().map(|row| (row.peer, row.role.into_owned(), row.address.unwrap()));

@@ -66,8 +66,8 @@ pub fn explain(step: &Step) -> Option<String> {
             ))
         }
         Step::Ask => Some(format!(
-            "not in the committee yet: no reachable server has a log, and none will start one \
-             automatically. Start the servers that have the log, or check ZIPNET_BOOTSTRAP; if the \
+            "not in the committee yet: no reachable server has a log. In a new instance, start all \
+             servers. Otherwise, start the servers that have the log, or check ZIPNET_BOOTSTRAP; if the \
              committee is new, or most of its state is permanently lost, {decide}"
         )),
     }

@@ -16,8 +16,14 @@ use super::value::parse_peer_address;
 /// The most line numbers in an error.
 const LINES_NAMED: usize = 5;
 
-/// Begins the line of a pending client. Earlier releases read it as a comment, so they neither admit nor count the client.
+/// Begins the line of a pending client.
 pub const PENDING_PREFIX: &str = "#zipnet:pending";
+
+/// Begins the line of a pending client that is to count once it takes part.
+pub const ACCEPTED_PREFIX: &str = "#zipnet:accepted";
+
+/// Begins the line of a client that is to stay pending.
+pub const BOT_PREFIX: &str = "#zipnet:bot";
 
 /// Begins the line of an id that may read a private instance, but not take part.
 pub const READER_PREFIX: &str = "#zipnet:reader";
@@ -29,6 +35,8 @@ pub struct ClientList {
     pub counted: BTreeSet<PeerId>,
     /// The other clients that may take part.
     pub pending: BTreeSet<PeerId>,
+    /// The pending clients that a server counts once they take part.
+    pub accepted: BTreeSet<PeerId>,
     /// The ids that may only read.
     pub readers: BTreeSet<PeerId>,
 }
@@ -44,7 +52,10 @@ impl ClientList {
 impl fmt::Display for ClientList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.counted.iter().try_for_each(|client| writeln!(f, "{client}"))?;
-        self.pending.iter().try_for_each(|client| writeln!(f, "{PENDING_PREFIX} {client}"))?;
+        for client in &self.pending {
+            let prefix = if self.accepted.contains(client) { ACCEPTED_PREFIX } else { PENDING_PREFIX };
+            writeln!(f, "{prefix} {client}")?;
+        }
         self.readers.iter().try_for_each(|reader| writeln!(f, "{READER_PREFIX} {reader}"))
     }
 }
@@ -89,18 +100,28 @@ pub fn parse_peer_list(text: &str) -> Result<BTreeSet<PeerId>, Vec<(usize, Strin
     if invalid.is_empty() { Ok(peers) } else { Err(invalid) }
 }
 
-/// Parses the file that `ZIPNET_ALLOWED_CLIENTS` names. A client that is listed in both ways counts.
+/// Parses the file that `ZIPNET_ALLOWED_CLIENTS` names. Of several lines for one client, the one that makes it count
+/// soonest applies.
 ///
 /// # Errors
 /// As [`parse_allowed_clients`].
 pub fn parse_client_list(text: &str) -> Result<ClientList, String> {
     let counted = parse_allowed_clients(text)?;
-    let marked = |prefix| {
-        let unmarked = list_lines(text)
-            .map(|line| line.trim_start_matches(pasted::is_blank).strip_prefix(prefix).unwrap_or(line));
-        parse_allowed_clients(&String::from_iter(unmarked)).map(|all| &all - &counted)
-    };
-    Ok(ClientList { pending: marked(PENDING_PREFIX)?, readers: marked(READER_PREFIX)?, counted })
+    let marked = |prefix| parse_marked_clients(text, prefix).map(|all| &all - &counted);
+    let accepted = marked(ACCEPTED_PREFIX)?;
+    let pending = &(&marked(PENDING_PREFIX)? | &marked(BOT_PREFIX)?) | &accepted;
+    Ok(ClientList { pending, accepted, readers: marked(READER_PREFIX)?, counted })
+}
+
+/// The ids on those lines of a client list that begin with this prefix.
+///
+/// # Errors
+/// As [`parse_allowed_clients`].
+pub fn parse_marked_clients(text: &str, prefix: &str) -> Result<BTreeSet<PeerId>, String> {
+    // The other lines stay as comments, so that an error has the right number.
+    let unmarked = list_lines(text)
+        .map(|line| line.trim_start_matches(pasted::is_blank).strip_prefix(prefix).unwrap_or("#\n"));
+    parse_allowed_clients(&String::from_iter(unmarked))
 }
 
 /// Like [`parse_client_list`], but ignores pending clients and readers.
@@ -187,12 +208,17 @@ mod tests {
 
     #[test]
     fn only_the_prefix_makes_a_client_pending() {
-        let [one, two, three] = [1, 2, 3].map(peer);
+        let [one, two, three, four, five] = [1, 2, 3, 4, 5].map(peer);
         let text = format!(
             "\u{feff} #zipnet:pending {two} # Ann\r{one} # pending\n# pending {three}\n#zipnet:pending {one}\n\
-             #zipnet:reader {three}"
+             #zipnet:reader {three}\n#zipnet:accepted {four}\n#zipnet:accepted {one}\n#zipnet:bot {five}"
         );
-        let list = ClientList { counted: [one].into(), pending: [two].into(), readers: [three].into() };
+        let list = ClientList {
+            counted: [one].into(),
+            pending: [two, four, five].into(),
+            accepted: [four].into(),
+            readers: [three].into(),
+        };
         assert_eq!(parse_client_list(&text).as_ref(), Ok(&list));
         assert_eq!(parse_client_list(&list.to_string()).as_ref(), Ok(&list));
         assert_eq!(parse_peer_list(&list.to_string()), Ok(list.counted), "as earlier releases read it");

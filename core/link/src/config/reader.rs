@@ -12,7 +12,7 @@ use zipnet_core::types::instance::Instance;
 use zipnet_core::wire::message::Floors;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, BOOTSTRAP, CADENCE, COMMITTEE_SECRET, COMMITTEE_SECRET_DERIVATION,
-    COMMITTEE_SECRET_FILE, FIRST_VOTERS, Holds, KEY_LIFETIME, MAX_ABSENT, MESSAGE, MIN_PARTICIPANTS,
+    COMMITTEE_SECRET_FILE, FIRST_VOTERS, FOUNDER, Holds, KEY_LIFETIME, MAX_ABSENT, MESSAGE, MIN_PARTICIPANTS,
     MIN_SERVERS, NEW_LOG, RELAYS, ROUND_DEADLINE, ROUND_PERIOD, SECRET, SECRET_DERIVATION, SEND_DELAY,
     SEND_DELAY_MOST, SERVERS, Unset, Variable,
 };
@@ -217,6 +217,7 @@ impl<'a> Reader<'a> {
             round_deadline,
             first_voters,
             new_log,
+            is_founder: self.flag(FOUNDER),
         })
     }
 

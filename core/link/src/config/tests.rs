@@ -488,7 +488,10 @@ fn pasted_ids_are_read() {
     assert_eq!(peers, parse_peer_addresses(&format!("{one}@host:1,{two}")));
 
     let list = parse_client_list(&format!("{one}\u{200e}\n\u{200b}\n\u{200b}{PENDING_PREFIX}\u{a0}{two}"));
-    assert_eq!(list, Ok(ClientList { counted: [one].into(), pending: [two].into(), readers: [].into() }));
+    assert_eq!(
+        list,
+        Ok(ClientList { counted: [one].into(), pending: [two].into(), ..ClientList::default() })
+    );
 }
 
 #[test]

@@ -218,14 +218,19 @@ pub struct Vitals {
     pub uptime_s: u64,
     /// The last entry of the log that a server has applied.
     pub applied: Option<u64>,
+    /// The first [`ABSENT_MAX`] clients that an aggregator has missed in its last attempt at a round.
+    pub absent: Vec<PeerId>,
 }
+
+/// The most absent clients in [`Vitals`].
+pub const ABSENT_MAX: usize = 64;
 
 impl Vitals {
     /// Cuts the name of the build to its limit.
     #[must_use]
     pub fn new(build: &str, uptime_s: u64, applied: Option<u64>) -> Self {
         let build = build.chars().filter(char::is_ascii).take(BUILD_LEN_MAX).collect();
-        Self { build, uptime_s, applied }
+        Self { build, uptime_s, applied, absent: Vec::new() }
     }
 }
 
@@ -565,7 +570,7 @@ impl Frame {
             Self::Members { voters, .. } => voters.len() <= VOTERS_LEN_MAX,
             Self::Reach { servers } => servers.len() <= VOTERS_LEN_MAX,
             Self::QuotesWanted { peers } => peers.len() <= ASKED_MAX,
-            Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX,
+            Self::Vitals(vitals) => vitals.build.len() <= BUILD_LEN_MAX && vitals.absent.len() <= ABSENT_MAX,
             Self::Quote { quote, .. } => quote.len() <= QUOTE_BYTES_MAX,
             Self::Exchange(Exchange::Signatures(set)) => set.signatures.len() <= SERVERS_MAX,
             Self::StatementsKnown(sequences) => sequences.len() <= OPERATORS_MAX,
@@ -851,7 +856,7 @@ mod tests {
                 body(REACH, &BTreeSet::from_iter(peers(1_024 + excess))),
                 body(QUOTES_WANTED, &BTreeSet::from_iter(peers(64 + excess))),
                 body(STATEMENTS_KNOWN, &BTreeMap::from_iter(peers(256 + excess).zip(0_u64..))),
-                body(VITALS, &Vitals { build: "b".repeat((64 + excess).into()), uptime_s: 0, applied: None }),
+                body(VITALS, &Vitals { build: "b".repeat((64 + excess).into()), ..Vitals::new("", 0, None) }),
             ] {
                 assert_eq!(Frame::decode_known(&bytes).err(), error, "kind {}", bytes[1]);
             }

@@ -2,12 +2,15 @@
 //!
 //! A node never parses or uses a description. It only holds its peers' copies until its operator asks for one.
 
+mod names;
+
 use core::cmp::Ordering;
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::{Digest, PeerId, Role};
 
+pub use self::names::Names;
 use crate::config::parse_peer;
 
 /// The name of a node's own offer, in the folder of its client allow-list.
@@ -17,7 +20,9 @@ pub const FILE: &str = "offer.toml";
 pub const DESCRIPTION_LEN_MAX: usize = 60_000;
 
 /// How the file begins. The rest of that line is the revision, and the description follows it.
-const HEADING: &str = "# zipnet offer 1";
+const HEADING: &str = "# zipnet offer 2";
+/// The same without names. A release that would pass them on to aggregators reads only this.
+const PLAIN_HEADING: &str = "# zipnet offer 1";
 const _: () = assert!(zipnet_facts::formats::OFFER.is_named_by(HEADING.as_bytes()));
 
 /// An applied description.
@@ -25,7 +30,7 @@ const _: () = assert!(zipnet_facts::formats::OFFER.is_named_by(HEADING.as_bytes(
 pub struct Offer {
     /// Which one it is.
     pub revision: Revision,
-    /// Its text. An aggregator sends none, and neither does a server if it is too long.
+    /// Its text, which [`Names`] may follow. An aggregator sends none, and neither does a server if it is too long.
     pub description: Option<String>,
 }
 
@@ -97,11 +102,36 @@ impl Offer {
         Self { revision, description: fits.then(|| description.to_owned()) }
     }
 
+    /// Adds the members' names, if they fit.
+    #[must_use]
+    pub fn with_names(mut self, names: &Names) -> Self {
+        let named = self.description.as_ref().map(|description| format!("{description}{names}"));
+        if named.as_ref().is_some_and(|text| text.len() <= DESCRIPTION_LEN_MAX) {
+            self.description = named;
+        }
+        self
+    }
+
+    /// The names that follow the description.
+    #[must_use]
+    pub fn names(&self) -> Names {
+        let parts = self.description.as_ref().and_then(|text| text.split_once(names::HEADING));
+        parts.map(|(_, lines)| Names::parse(lines)).unwrap_or_default()
+    }
+
+    /// What an aggregator gets.
+    pub(crate) fn without_names(&self) -> Self {
+        let text = self.description.as_deref().unwrap_or_default();
+        Self::new(self.revision, text.split_once(names::HEADING).map_or(text, |(description, _)| description))
+    }
+
     /// Formats the file.
     #[must_use]
     pub fn text(&self) -> String {
         let Revision { changes, digest } = self.revision;
-        format!("{HEADING} {changes} {digest}\n{}", self.description.as_deref().unwrap_or_default())
+        let text = self.description.as_deref().unwrap_or_default();
+        let heading = if text.contains(names::HEADING) { HEADING } else { PLAIN_HEADING };
+        format!("{heading} {changes} {digest}\n{text}")
     }
 
     /// Parses the file.
@@ -110,7 +140,10 @@ impl Offer {
     /// If its first line is not the one that [`Self::text`] writes.
     pub fn parse(text: &str) -> Result<Self, NotAnOffer> {
         let (heading, description) = text.split_once('\n').ok_or(NotAnOffer)?;
-        let values = heading.strip_prefix(HEADING).ok_or(NotAnOffer)?;
+        let values = heading
+            .strip_prefix(HEADING)
+            .or_else(|| heading.strip_prefix(PLAIN_HEADING))
+            .ok_or(NotAnOffer)?;
         let ["", changes, digest] = Vec::from_iter(values.trim_end().split(' '))[..] else {
             return Err(NotAnOffer);
         };
@@ -165,6 +198,27 @@ mod tests {
         ] {
             assert_eq!(Offer::parse(text), Err(NotAnOffer), "{text}");
         }
+    }
+
+    #[test]
+    fn names_are_stored_with_the_description_and_can_be_left_out() {
+        let plain = Offer::new(revision(7, 1), "schema = 1\n");
+        let names = Names { members: [(peer(1), "Ann Lee".to_owned())].into(), bots: [peer(2)].into() };
+        let stored = format!(
+            "# zipnet offer 2 7 {}\nschema = 1\n# zipnet names, for servers only\n# {} Ann Lee\n# bot {}\n",
+            plain.revision.digest,
+            peer(1),
+            peer(2)
+        );
+
+        assert_eq!(plain.clone().with_names(&names).text(), stored);
+        for text in [stored.replace('\n', "\r\n"), stored] {
+            let offer = Offer::parse(&text).unwrap();
+            assert_eq!(offer.names(), names);
+            assert!(!offer.without_names().text().contains("Ann"));
+        }
+        let longest = Offer::new(plain.revision, &"x".repeat(DESCRIPTION_LEN_MAX));
+        assert_eq!(longest.clone().with_names(&names), longest);
     }
 
     #[test]

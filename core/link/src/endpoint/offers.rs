@@ -87,15 +87,13 @@ impl Offers {
         }
     }
 
-    /// Only a server's operator can be verified, so an aggregator sends no description.
-    fn frame(&self, own_role: Role) -> Frame {
-        let mut offer = self.own.clone();
-        if let Some(offer) = &mut offer
-            && own_role != Role::Server
-        {
-            offer.description = None;
-        }
-        Frame::Offer(offer)
+    /// Only a server's operator can be verified, so an aggregator sends no description, and gets no names.
+    fn frame(&self, own_role: Role, peer_role: Role) -> Frame {
+        Frame::Offer(self.own.as_ref().map(|offer| match (own_role, peer_role) {
+            (Role::Server, Role::Server) => offer.clone(),
+            (Role::Server, _) => offer.without_names(),
+            _ => Offer { description: None, ..*offer },
+        }))
     }
 }
 
@@ -119,7 +117,7 @@ impl<H: Host> Endpoint<H> {
             } else if self.offers.is_due(entry.offers, now) {
                 entry.offers.sent = Some(Sent { edition: self.offers.edition, at: now });
                 entry.offers.owes_answer = false;
-                self.links.send_frame(&peer, &self.offers.frame(self.own.role));
+                self.links.send_frame(&peer, &self.offers.frame(self.own.role, role));
             }
         }
     }

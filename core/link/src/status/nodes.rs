@@ -20,6 +20,8 @@ pub struct Nodes {
     pub nodes: Vec<NodeStatus>,
     /// Whether every linked node that was asked has answered.
     pub complete: bool,
+    /// On a server: the listed clients that the aggregator claims to be absent. There are at most 64.
+    pub absent_clients: Vec<PeerId>,
 }
 
 /// One node. Build, index and uptime are its own claims; they are missing if it is not linked, or of release 8f9bb1c.
@@ -144,7 +146,7 @@ mod tests {
             row(away, "10.0.0.3:4100", None),
         ];
         assert_eq!(
-            Nodes { nodes, complete: true }.to_string(),
+            Nodes { nodes, complete: true, ..Nodes::default() }.to_string(),
             "node        role    address        build          index  lag  uptime\n\
              0101010101  leader  10.0.0.1:4100  0.1.0+8f9bb1c  120    0    1d02h\n\
              0202020202  server  \\u{1b}[2J:1    0.1.0          97     23   1m05s\n\

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::committee::BARRED_ROUNDS;
+use zipnet_core::server::ACTIVE_ROUNDS;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_core::types::refused::Refused;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, FOLD_DEADLINE, MAX_ABSENT, TEST_SWITCH};
@@ -92,7 +93,7 @@ fn of_server(view: &ServerView, notes: &mut Notes) {
         let present = view.admission.pending.values().filter(|is_present| **is_present).count();
         let text = format!(
             "{present} of {pending} pending clients took part in the last round. They do not count toward this \
-             server's floor until its operator makes them count"
+             server's floor. One that its operator has accepted counts after {ACTIVE_ROUNDS} rounds in a row"
         );
         notes.add("clients-pending", &[], text);
     }

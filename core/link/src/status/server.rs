@@ -123,6 +123,8 @@ pub struct AggregatorChoice {
 pub struct Admission {
     /// Each pending client, and whether it was in the newest aggregate.
     pub pending: BTreeMap<PeerId, bool>,
+    /// Each client that the list marks as accepted, and whether it counts by now.
+    pub accepted: BTreeMap<PeerId, bool>,
     /// What the newest aggregate lacked, if it had too few counted clients.
     pub shortfall: Option<Shortfall>,
     /// The other servers that exclude from the open round a client that this server counts.

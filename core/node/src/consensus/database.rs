@@ -14,7 +14,7 @@ use redb::{
 use zipnet_core::types::id::RaftId;
 use zipnet_link::committee::consensus::{FORMAT, Fault, Malformed};
 
-use super::codec::{self};
+use super::codec;
 use super::types::Entry;
 use super::{Event, OnEvent, OpenError};
 use crate::integrity;

@@ -16,7 +16,7 @@ use redb::{ReadTransaction, ReadableTable as _, TableDefinition, WriteTransactio
 use zipnet_core::types::id::{Digest, RaftId};
 use zipnet_link::committee::consensus::{Fault, Malformed, Members};
 
-use super::codec::{self};
+use super::codec;
 use super::compaction::Growth;
 use super::database::{Database, META, meta};
 use super::storage::{LogStore, Lost};

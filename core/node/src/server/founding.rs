@@ -18,7 +18,7 @@
 //! entry, so if the candidates then disappeared for good, no server could found the log.
 //!
 //! A server whose state folder lists no former voters founds a log only if its operator requests it: with
-//! `ZIPNET_NEW_LOG`, or with an empty folder and no `ZIPNET_BOOTSTRAP`.
+//! `ZIPNET_NEW_LOG`, or with an empty folder and either `ZIPNET_FOUNDER` or no `ZIPNET_BOOTSTRAP`.
 
 use core::fmt::Write as _;
 use core::time::Duration;

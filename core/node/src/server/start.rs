@@ -22,6 +22,7 @@ use super::identity::{self, Settled};
 use super::leader_contact::{LeaderContact, QuorumContact};
 use super::links::Routes;
 use super::membership::Strangers;
+use super::newcomers::Newcomers;
 use super::state_machine::Member;
 use super::unjoined::Founding;
 use super::{ServerDriver, ServerEvent};
@@ -100,7 +101,8 @@ pub(super) async fn start<W: Observer, C: Checks>(
     if let Some(aggregator) = inherited.as_ref().and_then(|inherited| inherited.aggregator) {
         server.expect_aggregator(aggregator);
     }
-    list_clients(host, config, &mut server);
+    let mut newcomers = Newcomers::read(host, config).await;
+    newcomers.list_clients(host, config, &mut server);
     let (mailbox, routes) = (startup.mailbox(), Routes(Arc::default()));
     let member = Arc::new(Mutex::new(Member::new(host.clone(), me, server, mailbox.clone())));
     let on_event = on_event(host.clone(), mailbox.clone());
@@ -119,6 +121,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
     };
     let starts_log = raft.was_fresh() && !is_founded && (alone && yields == 0 || is_forced);
     let is_sole_founder = starts_log || is_founded || raft.voters() == (Some(0), [own].into());
+    let may_found = part.is_founder && !was_member && yields == 0;
     if starts_log {
         let started = raft.start_group().await;
         started.map_err(|error| Exit::broken(Fault::Disk, &format!("start a group: {error}")))?;
@@ -135,7 +138,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         is_sole_founder,
         yields,
         first_voters,
-        founding: Founding::new(founders, inherited.map(|inherited| inherited.retired), now),
+        founding: Founding::new(founders, inherited.map(|inherited| inherited.retired), may_found, now),
         founders_seen: BTreeMap::new(),
         restart: None,
         orders: super::Orders::default(),
@@ -152,6 +155,7 @@ pub(super) async fn start<W: Observer, C: Checks>(
         named: BTreeSet::new(),
         reach: Reach::default(),
         strangers: Strangers::default(),
+        newcomers,
         restored: false,
         unlisted: BTreeSet::new(),
         other_log: None,
@@ -163,19 +167,6 @@ pub(super) async fn start<W: Observer, C: Checks>(
     let node = startup.listening(Gossip::new).finish(part.aggregators().collect()).await?;
     driver.update_trusted(&node);
     Ok((node, driver))
-}
-
-/// Gives a server the client list of its configuration, if there is one.
-pub(super) fn list_clients<W: Observer, C: Checks>(
-    host: &NodeHost<W, C>,
-    config: &Config,
-    server: &mut Server<C>,
-) {
-    if let Some(counted) = &config.allowed_clients {
-        host.follow(Step::Allows(counted));
-        host.follow(Step::Pending(&config.pending_clients));
-        server.list_clients(Arc::clone(counted), &config.pending_clients);
-    }
 }
 
 /// Reads which server this disk belongs to, or claims it for this one.

@@ -37,11 +37,18 @@ pub(super) struct Founding {
     warned: Option<Discriminant<Step>>,
     /// The leader of another log, which wants this founder to follow.
     rival: Option<PeerId>,
+    /// Whether `ZIPNET_FOUNDER` still lets it start a log alone.
+    may_found: bool,
 }
 
 impl Founding {
-    pub(super) const fn new(voters: BTreeSet<RaftId>, retired: Option<BTreeSet<PeerId>>, now: Time) -> Self {
-        Self { voters, retired, since: now, next: None, warned: None, rival: None }
+    pub(super) const fn new(
+        voters: BTreeSet<RaftId>,
+        retired: Option<BTreeSet<PeerId>>,
+        may_found: bool,
+        now: Time,
+    ) -> Self {
+        Self { voters, retired, since: now, next: None, warned: None, rival: None, may_found }
     }
 
     /// Called when the server has a log or is stopping.
@@ -98,6 +105,11 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
             return;
         }
         let next = step(&self.sight(node, self.raft.state().term > 0));
+        if next == Step::Ask {
+            self.start_first_log(node);
+        } else {
+            self.founding.may_found = false;
+        }
         if next == Step::Found && !self.changing {
             let voters = self.founding.voters.clone();
             node.host.observe(Event::Founding { voters: voters.iter().map(|id| id.peer).collect() });
@@ -117,6 +129,28 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
         if let Some(text) = self.founding.advance(now, next).filter(|_| !node.is_unlisted()) {
             node.host.observe(Event::Warned(text));
         }
+    }
+
+    /// Starts a log alone once all other servers are linked, none of which has one. After a lost disk, a server that is
+    /// away could have the instance's log.
+    fn start_first_log(&mut self, node: &Node<W, C>) {
+        if !self.founding.may_found || self.changing {
+            return;
+        }
+        let bootstrap = || node.config.bootstrap.iter().map(|named| named.peer).collect();
+        let others: BTreeSet<_> = self.part.allowed.clone().unwrap_or_else(bootstrap);
+        if others.iter().any(|peer| *peer != self.me.peer && !self.servers.contains_key(peer)) {
+            return;
+        }
+        self.founding.may_found = false;
+        self.is_sole_founder = true;
+        self.changing = true;
+        let raft = self.raft.clone();
+        self.mailbox.spawn(async move {
+            // This fails if the server has voted meanwhile. Consensus itself reports a failing disk.
+            drop(raft.start_group().await);
+            Some(ServerEvent::ChangeEnded)
+        });
     }
 
     /// A joining server may have followed a leader whose log has yielded since. The vote that it has stored would make
@@ -304,14 +338,15 @@ mod tests {
     #[test]
     fn each_clause_is_tripped_by_what_it_is_about() {
         let id = |number| raft(number, 1);
-        let voters = |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), None, Time(0));
+        let voters =
+            |numbers: &[u8]| Founding::new(numbers.iter().copied().map(id).collect(), None, false, Time(0));
         let warned = Some(mem::discriminant(&Step::Ask));
         let no_voter = format!("server {} founds a log in which it is not a voter", id(1));
         for (founding, sentence) in [
             (voters(&[1, 2]), ""),
             (voters(&[2, 3]), &no_voter),
             (
-                Founding::new(BTreeSet::new(), None, Time(2)),
+                Founding::new(BTreeSet::new(), None, false, Time(2)),
                 "the wait for a log starts at Time(2), after the current time Time(1)",
             ),
             (

@@ -55,8 +55,11 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
         servers.retain(|peer, _| Some(*peer) != predecessor);
         let mut floors = committee.servers().values().filter_map(|entry| entry.bundle.floors);
         let is_floor_set = floors.any(|floors| floors.servers.is_some());
-        let listed =
-            node.config.allowed_clients.as_ref().map(|list| u32::try_from(list.len()).unwrap_or(u32::MAX));
+        let counted = node.config.allowed_clients.is_some().then(|| self.newcomers.counted());
+        let listed = counted.map(|list| u32::try_from(list.len()).unwrap_or(u32::MAX));
+        let accepted = self.newcomers.accepted(&node.config);
+        // A retired server stays on the list until the operator's next command.
+        common.offers.unknown.retain(|peer| servers.get(peer) != Some(&ServerState::Retired));
         let records = committee.records().iter();
         let records =
             records.map(|kept| RecordView::with_params(params, &kept.record, kept.digest, kept.confirmed()));
@@ -82,11 +85,8 @@ impl<W: Observer, C: Checks> Status<NodeHost<W, C>> for ServerDriver<W, C> {
             own_floor: server.participant_floor(),
             listed_clients: listed,
             max_absent: self.part.max_absent.zip(listed).map(|(most, listed)| most.of(listed)),
-            admission: node
-                .config
-                .allowed_clients
-                .as_ref()
-                .map(|counted| admission(server, node.own.peer, counted))
+            admission: counted
+                .map(|counted| Admission { accepted, ..admission(server, node.own.peer, counted) })
                 .unwrap_or_default(),
             exclusions: exclusions(server, node.own.peer),
             abandoned: self.abandoned(node, server, now),
@@ -243,7 +243,13 @@ fn admission<C: Checks>(server: &Server<C>, me: PeerId, counted: &BTreeSet<PeerI
     let others = committee.servers().iter().filter(|(peer, entry)| **peer != me && entry.takes_part());
     let floors = others.map(|(peer, _)| (*peer, committee.participant_floor([peer])));
     let other_floors = floors.filter(|(_, floor)| *floor != server.participant_floor()).collect();
-    Admission { pending: server.pending_clients(), shortfall: server.shortfall(), excluding, other_floors }
+    Admission {
+        pending: server.pending_clients(),
+        shortfall: server.shortfall(),
+        excluding,
+        other_floors,
+        ..Admission::default()
+    }
 }
 
 fn exclusions<C: Checks>(server: &Server<C>, me: PeerId) -> Exclusions {

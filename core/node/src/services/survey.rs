@@ -96,6 +96,8 @@ impl Survey {
         let row = |(peer, role): (PeerId, Role)| {
             NodeStatus::of(view, peer, role, address(&peer), self.answers.get(&peer), newest)
         };
-        Nodes { nodes: all.into_iter().map(row).collect(), complete: self.pending.is_empty() }
+        let claimed = aggregator.and_then(|aggregator| self.answers.get(&aggregator));
+        let absent_clients = claimed.map(|vitals| vitals.absent.clone()).unwrap_or_default();
+        Nodes { nodes: all.into_iter().map(row).collect(), complete: self.pending.is_empty(), absent_clients }
     }
 }

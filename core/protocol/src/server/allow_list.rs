@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::{Server, Want};
+use super::{MaxAbsent, Server, Want};
 use crate::checks::{Check, Checks};
 use crate::signatures::signed::Attributed;
 use crate::types::id::{PeerId, Role};
@@ -71,7 +71,17 @@ impl<C: Checks> Server<C> {
         let clients = if pending.is_empty() { counted } else { Arc::new(pending | &counted) };
         let reviews = self.allow_list.take().map(|list| list.reviews).unwrap_or_default();
         self.allow_list = Some(AllowList { clients, reviews });
-        // The open round may be waiting for this list.
+        self.retry_signature();
+    }
+
+    /// Replaces the number of counted clients that may be absent, for the same rounds as [`Server::allow_clients`].
+    pub fn allow_absent(&mut self, most: MaxAbsent) {
+        self.config.max_absent = Some(most);
+        self.retry_signature();
+    }
+
+    /// The open round may be waiting for another list or floor.
+    fn retry_signature(&mut self) {
         if let Some(promise) = self.promises.current().filter(|promise| promise.signature.is_none()) {
             self.tried.remove(&Want::SignHeader(promise.header));
         }

@@ -124,6 +124,9 @@ impl<C: Checks> Server<C> {
                 if is_news {
                     self.presence.count_round(record, self.now);
                 }
+                if *rostered {
+                    self.note_attendance(record);
+                }
                 self.parts.finalized(record.round);
                 // Auditors recompute a record from its log entries. Builds with self-checks do so here, to find
                 // mismatches first.
@@ -189,8 +192,8 @@ impl<C: Checks> Server<C> {
                     }
                 }
             }
+            Transition::RecordConfirmed { round, .. } => self.pending_clients.confirmed(*round),
             Transition::LogStarted { .. }
-            | Transition::RecordConfirmed { .. }
             | Transition::PartialApplied { .. }
             | Transition::ServerDeparted { .. }
             | Transition::ServerTestified { .. }

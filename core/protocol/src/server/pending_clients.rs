@@ -10,6 +10,11 @@ use super::Server;
 use crate::checks::Checks;
 use crate::committee::OpenRound;
 use crate::types::id::{PeerId, Round};
+use crate::wire::broadcast::{Contents, Verdict};
+use crate::wire::message::Record;
+
+/// In how many rounds in a row a pending client must take part before it is [active](Server::active_pending_clients).
+pub const ACTIVE_ROUNDS: u32 = 3;
 
 #[derive(Debug, Default)]
 pub(super) struct PendingClients {
@@ -19,6 +24,19 @@ pub(super) struct PendingClients {
     present: BTreeSet<PeerId>,
     /// What the newest aggregate lacked.
     shortfall: Option<Shortfall>,
+    /// The newest delivered round until it is confirmed, with those that took part in it.
+    unconfirmed: Option<(Round, BTreeSet<PeerId>)>,
+    /// How many of the newest delivered and confirmed rounds in a row list each of them.
+    streaks: BTreeMap<PeerId, u32>,
+}
+
+impl PendingClients {
+    pub(super) fn confirmed(&mut self, round: Round) {
+        if let Some((_, present)) = self.unconfirmed.take_if(|(delivered, _)| *delivered == round) {
+            let streak = |client| self.streaks.get(&client).map_or(1, |rounds| rounds.saturating_add(1));
+            self.streaks = present.into_iter().map(|client| (client, streak(client))).collect();
+        }
+    }
 }
 
 /// A round that reaches a server's participant floor only with pending clients.
@@ -38,6 +56,26 @@ impl<C: Checks> Server<C> {
     pub fn pending_clients(&self) -> BTreeMap<PeerId, bool> {
         let PendingClients { listed, present, .. } = &self.pending_clients;
         listed.iter().map(|client| (*client, present.contains(client))).collect()
+    }
+
+    /// The pending clients that took part in the last [`ACTIVE_ROUNDS`] delivered and confirmed rounds of this process.
+    pub fn active_pending_clients(&self) -> impl Iterator<Item = PeerId> {
+        let streaks = self.pending_clients.streaks.iter();
+        streaks.filter(|(_, rounds)| **rounds >= ACTIVE_ROUNDS).map(|(client, _)| *client)
+    }
+
+    /// Notes a round that this server has helped to unmask. An aggregator can list a client that sent nothing, but the
+    /// round then delivers only noise.
+    pub(super) fn note_attendance(&mut self, record: &Record) {
+        let is_delivered = |contents: Contents<'_>| {
+            contents.status.map_or(contents.garbled == 0, |status| status.verdict == Verdict::Delivered)
+        };
+        let clients = &mut self.pending_clients;
+        if clients.listed.is_empty() {
+            clients.streaks.clear();
+        } else if Contents::of(&self.config.committee.params, record).is_some_and(is_delivered) {
+            clients.unconfirmed = Some((record.round, clients.present.clone()));
+        }
     }
 
     /// What the newest aggregate lacked, if it had too few counted clients for this server's partial.

@@ -1,13 +1,18 @@
-//! The page `/started`, by which `zipnet deployment check` finds a node that still needs a restart.
+//! The page `/started`, by which `zipnet deployment check` finds a node that still needs a restart, and the order
+//! `/max-absent`, which saves a server one.
 
 use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
 
 use axum::Router;
-use axum::routing::get;
+use axum::http::StatusCode;
+use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
 use zipnet_facts::VARIABLES;
-use zipnet_facts::variable::{ADVERTISE, Origin, Reload};
+use zipnet_facts::variable::{ADVERTISE, MAX_ABSENT, Origin, Reload};
 use zipnet_link::config::Config;
+use zipnet_link::control::Handle;
+use zipnet_link::host::lock;
 
 use crate::observation::json;
 
@@ -39,7 +44,21 @@ impl Started {
         Self { settings, descriptor: config.descriptor.as_ref().map(|descriptor| descriptor.text()) }
     }
 
-    pub(crate) fn route(self) -> Router {
-        Router::new().route("/started", get(async move || json(&self)))
+    pub(crate) fn routes(self, handle: Handle) -> Router {
+        let shown = Arc::new(Mutex::new(self));
+        let changed = Arc::clone(&shown);
+        Router::new().route("/started", get(async move || json(&*lock(&shown)))).route(
+            "/max-absent",
+            post(async move |value: String| lock(&changed).allow_absent(&handle, value)),
+        )
+    }
+
+    /// Only a server that has started with the setting has the list that it needs.
+    fn allow_absent(&mut self, handle: &Handle, value: String) -> StatusCode {
+        let setting = self.settings.get_mut(MAX_ABSENT).filter(|former| !former.is_empty());
+        let (Some(setting), Ok(most)) = (setting, value.parse()) else { return StatusCode::CONFLICT };
+        handle.allow_absent(most);
+        *setting = value;
+        StatusCode::OK
     }
 }

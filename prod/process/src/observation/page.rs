@@ -144,7 +144,11 @@ mod tests {
             build: Some(hostile.to_owned()),
             ..NodeStatus::default()
         };
-        let page = render(&view, &Status::of(&view), &Nodes { nodes: vec![node], complete: true });
+        let page = render(
+            &view,
+            &Status::of(&view),
+            &Nodes { nodes: vec![node], complete: true, ..Nodes::default() },
+        );
         assert!(!page.contains("<script"), "{page}");
         assert_eq!(page.matches("&lt;script&gt;").count(), 5, "{page}");
         assert!(page.contains("Not ready") && page.contains("not-in-committee"), "{page}");

@@ -49,7 +49,7 @@ pub(super) fn shared_port(config: &Config, metrics: &Address) -> Option<String> 
     is_shared.then(|| {
         format!(
             "the metrics are off, because ZIPNET_METRICS={metrics} has the port of ZIPNET_LISTEN: give it another, as \
-             zipnet deployment apply --install does for a folder of an earlier release"
+             zipnet deployment apply does for a folder of an earlier release"
         )
     })
 }

@@ -6,14 +6,14 @@ use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::Value;
+use zipnet_facts::pasted;
 use zipnet_link::status::Status;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 
-use crate::digits;
 use crate::error::{Outcome, bail};
 use crate::tool::node::arguments::NodeFlags;
-use crate::tool::node::{self, order, page};
+use crate::tool::node::{self, Target, order, page};
 
 /// A server's `/refused` page.
 #[derive(Debug, Deserialize)]
@@ -36,8 +36,7 @@ pub(crate) struct Arguments {
     node: NodeFlags,
     #[command(flatten)]
     output: Output,
-    /// Peer id or id prefix of the client; omit it to list the refused clients.
-    #[arg(value_parser = digits::parse::<String>)]
+    /// Name, peer id or id prefix of the client; omit it to list the refused clients.
     client: Option<String>,
     /// Withdraw the refusal.
     #[arg(long, requires = "client")]
@@ -48,10 +47,19 @@ pub(crate) struct Arguments {
 /// If the node does not answer, or the list cannot be changed.
 pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(&arguments.node, environment).await?;
-    let Some(client) = &arguments.client else { return list(folder, arguments).await };
+    let Some(written) = &arguments.client else { return list(folder, arguments).await };
+    let mut names = Target::Folder(folder.clone()).member_names().await;
+    names.retain(|_, name| name == written);
+    let client = &match Vec::from_iter(names.keys())[..] {
+        [] => pasted::digits(written),
+        [member] => member.to_string(),
+        _ => bail!("several members are named {written}, so give the peer id"),
+    };
     let withdraw = arguments.withdraw;
     if !client.bytes().all(|digit| digit.is_ascii_hexdigit()) {
-        bail!("{client} is not a peer id: expected 64 hexadecimal digits or a prefix of them");
+        bail!(
+            "{written} is not a peer id or a member's name: expected 64 hexadecimal digits or a prefix of them"
+        );
     }
     let path = format!("/{}/{client}", if withdraw { "unrefuse" } else { "refuse" });
     let before: Status = page(folder, "/status").await?;

@@ -1,7 +1,8 @@
 //! The rules of a deployment. They read no file, clock or argument, and print nothing.
 //!
 //! - The data: the `description` with its `node`s and `settings`, a `request`, and a node's `configuration` in an `env_file`
-//! - `offer` judges what a peer offers
+//! - `offer` judges what a peer offers, and `names` the names that come with it
+//! - `newcomers` has an operator's decisions about pending members
 //! - `plan` checks a change and orders its steps, and `rehearsal` turns them into a scenario
 //! - `derive` gives the `local` nodes their configurations, `adopt` does the reverse, and `group` compares them
 
@@ -13,6 +14,8 @@ pub(crate) mod env_file;
 pub(crate) mod error;
 pub(crate) mod group;
 pub(crate) mod local;
+pub(crate) mod names;
+pub(crate) mod newcomers;
 pub(crate) mod node;
 pub(crate) mod offer;
 pub(crate) mod plan;

@@ -83,7 +83,6 @@ fn every_change_keeps_the_floors_lists_and_attestation_settings() {
         "remove ./ aggregator-1",
         "add ./ client",
         "rotate ./ client-1",
-        "remove ./ client-1",
         "add ./ archive http://127.0.0.1:1/b",
         "remove ./ archive-1",
         "set ./ --layout slots --num-slots 32 --slot-bytes 512",
@@ -194,8 +193,9 @@ fn the_higher_of_the_two_floors_applies() {
 
     let folder = Folder::init(&format!("{ADDRESSES} --clients 4"));
     let printed = |change| folder.ok(change).stdout.replace("\n    ", " ");
+    assert!(!printed("deployment add ./ client").contains("stall"));
     assert!(
-        printed("deployment add ./ client").contains("if more than 1 of the 5 listed clients are absent")
+        printed("deployment count ./ client-5").contains("if more than 1 of the 5 listed clients are absent")
     );
     assert!(printed("deployment remove ./ client-1").contains("unless all 4 listed clients take part"));
     folder.refuses("deployment set ./ --max-absent 1", "weakens server-1: ZIPNET_MAX_ABSENT: 20% -> 1");

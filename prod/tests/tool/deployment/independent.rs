@@ -27,14 +27,16 @@ fn founded_with(flags: &str) -> Folder {
         world.request(&name, &what);
         format!(" {name}.request")
     }));
-    world.must(0, &format!("create o0{requests} --install {flags}"));
+    world.must(0, &format!("create o0{requests} {flags}"));
+    world.must(0, "install o0/server");
     for n in 1..3 {
         fs::copy(
             world.file("o0/server/committee-secret"),
             world.file(&format!("o{n}/server/committee-secret")),
         )
         .unwrap();
-        world.must(n, &format!("apply o{n} o0/deployment.toml --install"));
+        world.must(n, &format!("apply o{n} o0/deployment.toml"));
+        world.must(n, &format!("install o{n}/server"));
     }
     world
 }
@@ -77,7 +79,7 @@ impl Folder {
     }
 
     /// A member's first `apply`, of the first operator's description.
-    fn first_apply(&self, member: &str) -> String {
+    pub(super) fn first_apply(&self, member: &str) -> String {
         let fingerprint = Descriptor::parse(&self.read("o0/descriptor.json")).unwrap().fingerprint();
         format!("apply {member} o0/deployment.toml --fingerprint {fingerprint}")
     }
@@ -243,22 +245,56 @@ fn consent(printed: &str) -> String {
 fn only_a_servers_own_operator_makes_a_member_count() {
     let world = founded();
     let member = world.request("dana", "client");
-    let is_pending = |operator: usize| {
+    let mark = |operator: usize| {
         let list = world.read(&format!("root{operator}/etc/zipnet-public/{NAME}/allowed-clients"));
-        list.lines().find(|line| line.ends_with(&member)).unwrap() != member
+        list.lines().find_map(|line| line.strip_suffix(&member)).unwrap().trim().to_owned()
     };
-    assert!(world.must(0, "add o0 client --request dana.request --dry-run").starts_with("Rounds pause"));
-    assert!(!world.must(0, "add o0 client --request dana.request --pending --install").contains("pause"));
-    world.must(1, "apply o1 o0/deployment.toml --install");
-    world.fails(0, "count o0", "name them");
-    world.must(0, "count o0 dana --install");
+    let printed = world.must(0, "add o0 client --request dana.request");
+    assert!(!printed.contains("pause") && printed.contains("7 members count, of whom 1 may be"), "{printed}");
     world.cannot_tell(0, "o0");
+    assert!(world.must(1, "apply o1 o0/deployment.toml").contains("Decide whether dana will count"));
+    world.must(2, &format!("apply o2 o0/deployment.toml --accept {member}"));
+    assert_eq!([0, 1, 2].map(mark), ["#zipnet:accepted", "#zipnet:pending", "#zipnet:accepted"]);
+
+    world.must(0, "count o0 dana");
     world.edit("o1/deployment.toml", |_| world.read("o0/deployment.toml"));
-    world.must(1, "apply o1 --force --overwrite --install");
-    world.must(2, "apply o2 o0/deployment.toml --install");
-    world.must(0, "apply o0 o2/deployment.toml --install");
-    assert_eq!([0, 1, 2].map(is_pending), [false, true, true]);
-    world.fails(2, "check o2", "zipnet deployment count . --install");
+    world.must(1, "apply o1 --force --overwrite");
+    world.must(0, "apply o0 o1/deployment.toml");
+    world.must(2, "apply o2 o1/deployment.toml");
+    assert_eq!([0, 1, 2].map(mark), ["", "#zipnet:pending", "#zipnet:accepted"]);
+    world.fails(1, "check o1", "Decide whether dana will count");
+    world.fails(2, "add o2 client --request dana.request --bot", "this lowers the floor");
+}
+
+#[test]
+fn one_consent_covers_the_installation_but_not_the_machines_own_setting() {
+    let world = founded();
+    let installed = format!("root0/etc/zipnet/{NAME}.env");
+    world.fails(0, "set o0 --max-absent 3", "pass --force");
+    world.must(0, "set o0 --max-absent 3 --force");
+    assert!(world.read(&installed).contains("ZIPNET_MAX_ABSENT=3\n"));
+    world.must(0, "remove o0 m0");
+    world.must(0, "add o0 client --request m0.request --force");
+
+    world.edit(&installed, |text| text.replace("ABSENT=3", "ABSENT=0"));
+    let refusal = world.attempt(0, "set o0 --max-absent 4 --force").unwrap_err();
+    assert!(refusal.contains("raises ZIPNET_MAX_ABSENT from 0 to 4"), "{refusal}");
+    world.must(0, "apply o0 --force");
+    assert!(world.read(&installed).contains("ZIPNET_MAX_ABSENT=4\n"));
+}
+
+#[test]
+fn a_new_server_takes_the_secret_and_the_names_beside_the_description() {
+    let world = founded();
+    world.request("new", "server n.example:1");
+    world.must(0, "add o0 server --request new.request --key k0");
+    fs::copy(world.file("o0/server/committee-secret"), world.file("o0/committee-secret")).unwrap();
+    for folder in ["new", "g"] {
+        world.must(3, &format!("apply {folder} o0/deployment.toml"));
+    }
+    assert_eq!(world.read("new/server/committee-secret"), world.read("o0/server/committee-secret"));
+    assert!(world.read("new/member-names").contains(&format!("{} # m3", world.id("m3/client"))));
+    assert!(!world.path.join("g/member-names").exists());
 }
 
 #[test]
@@ -267,12 +303,12 @@ fn another_operator_needs_the_new_fingerprint_from_everyone() {
     world.request("new", "server n.example:1 --key k3");
     let (rotate, former) = ("rotate o0 server-3 --request new.request", world.read("o1/descriptor.json"));
     let flag = consent(&world.attempt(0, rotate).unwrap_err());
-    world.must(0, &format!("{rotate} {flag} --install"));
+    world.must(0, &format!("{rotate} {flag}"));
     for (verb, key) in [("leaves", "k2.last"), ("enters", "k3.last")] {
         let row = format!("{verb}: {}", world.json(key)["operator"].as_str().unwrap());
         world.fails(1, "apply o1 o0/deployment.toml --force", &row);
     }
-    let printed = world.must(1, &format!("apply o1 o0/deployment.toml {flag} --install"));
+    let printed = world.must(1, &format!("apply o1 o0/deployment.toml {flag}"));
     assert!(printed.contains("retire --dead") && !printed.contains("Wait until"), "{printed}");
     let kept = printed.split([' ', ':']).find(|word| word.starts_with("descriptor-")).unwrap();
     assert_eq!(world.read(&format!("o1/{kept}")), former);
@@ -285,11 +321,11 @@ fn another_operator_needs_the_new_fingerprint_from_everyone() {
 fn an_address_reaches_the_ports_the_lists_and_the_next_statement() {
     let world = founded();
     world.fails(1, "move o1 server-2 s0.example:1", "another node has this address");
-    world.must(1, "move o1 server-2 far.example:7 --install");
+    world.must(1, "move o1 server-2 far.example:7");
     assert_eq!(world.settings("o1/server")["LISTEN"], "[::]:7");
     world.fails(1, "check o1", "publish . --key KEY");
     world.fails(1, "publish o1", "outdated address");
-    assert!(!world.must(0, "apply o0 o1/deployment.toml --founded --install").contains("Next, in"));
+    assert!(!world.must(0, "apply o0 o1/deployment.toml").contains("Next, in"));
     assert!(world.settings("o0/server")["BOOTSTRAP"].contains("far.example:7"));
     world.must(1, "add o1 server n.example:1 --key k1");
     assert!(world.read("k1.last").contains("far.example:7"));
@@ -304,7 +340,7 @@ fn an_installation_waits_for_a_retirement_which_waits_for_the_statement() {
     let state = world.path.join("root1/var/lib/zipnet").join(NAME);
     fs::create_dir_all(&state).unwrap();
     fs::write(state.join("admin.sock"), "").unwrap();
-    assert!(world.must(1, "remove o1 server-2 --install").contains("server-4 is not updated yet"));
+    assert!(world.must(1, "remove o1 server-2").contains("server-4 is not updated yet"));
     assert!(world.read("root1/etc/zipnet-public/successor/allowed-servers").contains(&world.id("o1/server")));
     world.fails(1, "retire o1 server-2 --force", "publish first");
 }
@@ -382,7 +418,7 @@ fn a_cancelled_rotation_pins_the_running_server_again() {
 fn an_installation_asks_the_installed_binary_and_remembers_a_restart() {
     let world = founded();
     world.cannot_tell(1, "o1");
-    world.must(1, "set o1 --key-lifetime 5m");
+    world.must(3, "set o1 --key-lifetime 5m");
     world.fails(1, "check o1", "this machine has other files");
     fs::create_dir_all(world.file("root1/usr/bin")).unwrap();
     symlink("/bin/false", world.file("root1/usr/bin/zipnet-server")).unwrap();
@@ -433,18 +469,15 @@ fn concurrent_changes_converge_and_lose_no_edit() {
 }
 
 #[test]
-fn a_removal_can_be_taken_without_a_weaker_setting_and_force_does_not_reach_the_machine() {
+fn a_removal_can_be_taken_without_a_weaker_setting() {
     let world = founded();
     world.must(0, "remove o0 m0");
-    let refusal = world.attempt(0, "set o0 --key-lifetime 1h --force --install").unwrap_err();
-    assert!(refusal.contains("run o0/server/install --force"), "{refusal}");
+    world.must(0, "set o0 --key-lifetime 1h --force");
     world.fails(1, "apply o1 o0/deployment.toml", "--keep-settings");
     ["allowed-clients", "descriptor.json"]
         .iter()
         .for_each(|it| fs::remove_file(world.file(&format!("o1/server/{it}"))).unwrap());
-    assert!(
-        world.must(1, "apply o1 o0/deployment.toml --keep-settings --install").contains("drops 1 client")
-    );
+    assert!(world.must(1, "apply o1 o0/deployment.toml --keep-settings").contains("drops 1 client"));
     assert_eq!(world.settings("o1/server")["KEY_LIFETIME"], "15m");
 }
 

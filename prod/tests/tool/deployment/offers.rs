@@ -11,10 +11,11 @@ use super::independent::founded;
 use crate::support::{NAME, reserved_address, until_fits};
 use crate::tool::descriptor::init::{SHORT_ROUNDS, start};
 
-const NODES: [(&str, &str); 4] = [("o0", "server"), ("o1", "server"), ("o2", "server"), ("g", "aggregator")];
+pub(super) const NODES: [(&str, &str); 4] =
+    [("o0", "server"), ("o1", "server"), ("o2", "server"), ("g", "aggregator")];
 
 /// Like [`founded`], for nodes that can run from their folders. The members are `m0` to `m5`, and never start.
-fn on_loopback() -> Folder {
+pub(super) fn on_loopback() -> Folder {
     let scratch = tempfile::tempdir().unwrap();
     let world = Folder { path: scratch.path().to_owned(), _scratch: scratch };
     for n in 0..3 {
@@ -43,7 +44,7 @@ fn on_loopback() -> Folder {
 impl Folder {
     /// Repeats a command until it prints this. Returns whether it then succeeded.
     #[track_caller]
-    fn until_says(&self, arguments: &str, wanted: &str) -> bool {
+    pub(super) fn until_says(&self, arguments: &str, wanted: &str) -> bool {
         let says =
             |result: &Result<String, String>| result.as_ref().unwrap_or_else(|text| text).contains(wanted);
         until_fits(wanted, || self.attempt(0, arguments), says).is_ok()
@@ -74,7 +75,7 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
 
     let removed = world.id("m4/client");
     let printed = world.must(0, "remove o0 m4 m5");
-    assert!(printed.contains("apply FOLDER --from server-1"), "{printed}");
+    assert!(printed.contains("zipnet deployment apply FOLDER"), "{printed}");
     assert!(!world.read("o0/server/offer.toml").contains("m4"));
     assert!(!world.until_says("check o1", "server-1: offers a change that this folder lacks"));
     world.until_says("check o0", "server-2, server-3, aggregator-1: lacks a change");
@@ -236,12 +237,13 @@ fn a_missing_or_outdated_offer_is_reported_until_it_is_written() {
 fn a_lost_key_is_replaced_by_a_pending_one() {
     let world = founded();
     let (old, new) = (world.id("m5/client"), world.request("again", "client"));
-    assert!(world.attempt(0, "rotate o0 m5 --pending --request m5.request --force").is_err());
+    assert!(world.attempt(0, "rotate o0 m5 --request m5.request --force").is_err());
     assert!(world.attempt(0, "remove o0 m4 server-2").unwrap_err().contains("on its own"));
 
-    world.must(0, "rotate o0 m5 --pending --request again.request");
+    world.must(0, "rotate o0 m5 --request again.request");
     world.must(1, "apply o1 o0/deployment.toml");
-    for list in ["o0", "o1"].map(|name| world.read(&format!("{name}/server/allowed-clients"))) {
-        assert!(list.contains(&format!("#zipnet:pending {new}")) && !list.contains(&old), "{list}");
+    for (name, mark) in [("o0", "accepted"), ("o1", "pending")] {
+        let list = world.read(&format!("{name}/server/allowed-clients"));
+        assert!(list.contains(&format!("#zipnet:{mark} {new}")) && !list.contains(&old), "{list}");
     }
 }

@@ -16,6 +16,9 @@ use crate::support::{NAME, size};
 
 type Ids = BTreeSet<String>;
 
+/// The folder is changed on a machine without the service, so that installing is a step of its own.
+const DESK: usize = 9;
+
 #[derive(Clone, Copy, Debug)]
 enum Action {
     Admit,
@@ -174,7 +177,7 @@ impl Run {
             (Action::MergeLines, _) => {
                 new.clients.insert(format!("#zipnet:pending {}", self.new_member(&fresh)));
                 self.shell(&format!("cp -r copy{copy} branch-{fresh}"));
-                self.world.must(0, &format!("add branch-{fresh} client --request {fresh}.request"));
+                self.world.must(DESK, &format!("add branch-{fresh} client --request {fresh}.request"));
                 self.shell(&format!(
                     "git merge-file --union o0/deployment.toml copy{copy}/deployment.toml branch-{fresh}/deployment.toml"
                 ));
@@ -220,10 +223,11 @@ impl Run {
         look: &dyn Fn() -> View,
     ) -> Result<(), String> {
         let before = look();
+        let machine = if folder == "o0" { DESK } else { 0 };
         if let Manner::Killed(marker) = manner {
             let mut child = self
                 .world
-                .on_machine(0, arguments)
+                .on_machine(machine, arguments)
                 .stdout(Stdio::null())
                 .stderr(Stdio::null())
                 .spawn()
@@ -240,14 +244,14 @@ impl Run {
                 return Ok(());
             }
         }
-        let outcome = match self.world.attempt(0, arguments) {
+        let outcome = match self.world.attempt(machine, arguments) {
             Err(reason) if reason.contains("has been removed already") => Ok(()),
             outcome => {
                 outcome.map(drop).inspect_err(|reason| assert!(reason.contains("error: "), "{reason}"))
             }
         };
         if let Manner::Twice = manner {
-            drop(self.world.attempt(0, arguments));
+            drop(self.world.attempt(machine, arguments));
         }
         assert_eq!(look(), *if outcome.is_ok() { wanted } else { &before }, "{arguments}: {outcome:?}");
         outcome
@@ -276,7 +280,10 @@ impl Run {
         let floor = descriptor["min_participants"].to_string().parse().unwrap();
         assert!(self.lines(settings).contains(&format!("ZIPNET_MIN_PARTICIPANTS={floor}")));
         let pins = named.map(|it| it.as_str().unwrap().to_owned()).collect();
-        View { clients: self.lines(&format!("{folder}/allowed-clients")), servers, pins, floor }
+        let lines = self.lines(&format!("{folder}/allowed-clients"));
+        let clients =
+            lines.iter().map(|line| line.trim_start_matches("#zipnet:accepted ").to_owned()).collect();
+        View { clients, servers, pins, floor }
     }
 
     fn lines(&self, file: &str) -> Ids {

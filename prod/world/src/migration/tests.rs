@@ -11,8 +11,8 @@ use tempfile::TempDir;
 use zipnet_core::crypto::key::{Identity, Signature};
 use zipnet_core::types::bitmap::Bitmap;
 use zipnet_core::types::id::{Digest, LogId, Role, Round};
+use zipnet_core::wire;
 use zipnet_core::wire::message::{self, HeaderSignature};
-use zipnet_core::wire::{self};
 use zipnet_link::config::{Build, parse_peer};
 use zipnet_node::consensus::{codec, types};
 

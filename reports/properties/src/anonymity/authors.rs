@@ -44,7 +44,8 @@ struct Server {
 }
 
 impl Promises {
-    pub(super) fn see(&mut self, peer: PeerId, seen: Seen<'_>) {
+    /// `newcomers` gives the accepted clients that the server counts.
+    pub(super) fn see(&mut self, peer: PeerId, seen: Seen<'_>, newcomers: impl Fn() -> BTreeSet<PeerId>) {
         if let Seen::Setting(Setting::Config(config)) = seen {
             self.0.remove(&peer);
             if let (Part::Server(part), Some(list)) = (&config.part, &config.allowed_clients)
@@ -63,7 +64,11 @@ impl Promises {
                     if let Effect::Work(Job::SignHeader { header, .. }) = effect
                         && server.signed.iter().all(|(known, _)| known != header)
                     {
-                        let list = core::mem::replace(&mut server.list, Arc::clone(&server.given));
+                        let mut next = Arc::clone(&server.given);
+                        newcomers()
+                            .into_iter()
+                            .for_each(|client| _ = Arc::make_mut(&mut next).insert(client));
+                        let list = core::mem::replace(&mut server.list, next);
                         server.signed.push_front((*header, list));
                         server.signed.truncate(HEADERS_MAX);
                     }

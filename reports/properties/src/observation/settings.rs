@@ -53,6 +53,8 @@ pub enum Setting<'a> {
     AllowedServers(&'a BTreeSet<PeerId>),
     /// The operator of a running server or aggregator allows only these clients from now on, besides pending ones.
     AllowedClients(&'a BTreeSet<PeerId>),
+    /// That operator has also accepted these pending clients. It follows every [`Setting::AllowedClients`].
+    AcceptedClients(&'a BTreeSet<PeerId>),
     /// How long the network takes without a fault.
     Network {
         /// The 99th percentile of the latency.

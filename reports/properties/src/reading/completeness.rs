@@ -93,6 +93,10 @@ impl TrueRecord {
 }
 
 impl NodeState {
+    fn has_lost_disk(&self) -> bool {
+        self.first_round_at != Time::default()
+    }
+
     const fn is_aggregator(&self) -> bool {
         matches!(self.duty, Duty::Aggregator | Duty::History)
     }
@@ -243,8 +247,9 @@ impl Completeness {
 
     /// Follows a member's stream.
     pub(super) fn follow_member(&mut self, now: Time, member: &Member<'_>, read: &Read<'_>) {
+        let was_history_lost = self.nodes.values().any(|node| node.is_aggregator() && node.has_lost_disk());
         let state = self.node_mut(member.node);
-        let is_newcomer = state.cursor.is_none() && state.delivered.is_empty();
+        let may_miss_older = was_history_lost && state.cursor.is_none() && state.delivered.is_empty();
         let (log, skipped) = match *read {
             Read::Begins { positions, .. } => {
                 state.cursor = positions.last().map(|(log, round, _)| (*log, round.next()));
@@ -275,8 +280,9 @@ impl Completeness {
             _ => return,
         };
         let skipped = self.records.range((log, skipped.start)..(log, skipped.end)).map(|(place, _)| *place);
-        // A newcomer sees no hole before the oldest record of a history, so it cannot wait for what may still arrive there.
-        let wanted = skipped.filter(|place| !is_newcomer || self.is_in_every_history(place, member.cluster));
+        // A newcomer sees no hole before the oldest record of a history, so it cannot wait until a lost one is filled.
+        let wanted =
+            skipped.filter(|place| !may_miss_older || self.is_in_every_history(place, member.cluster));
         let owed = Vec::from_iter(wanted.filter(|place| self.excuse(now, member, place).is_none()));
         self.node_mut(member.node).owed.extend(owed);
     }

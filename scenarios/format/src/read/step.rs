@@ -333,7 +333,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
             expect_role(Role::Server, slice::from_ref(operator));
             expect_role(Role::Server, servers.as_ref().map_or(&[], |servers| &servers.0));
         }
-        Do::AllowClients { node, clients, pending } => {
+        Do::AllowClients { node, clients, pending, accepted } => {
+            expect_role(Role::Client, accepted.as_ref().map_or(&[], |accepted| &accepted.0));
             expect_role(Role::Client, pending.as_ref().map_or(&[], |pending| &pending.0));
             expect_role(Role::Client, clients.as_ref().map_or(&[], |clients| &clients.0));
             if let Some(client) = node.0.iter().find(|node| node.role == Role::Client) {

@@ -357,6 +357,8 @@ verbs! {
             /// Pending clients, which may take part but do not count toward a server's floor. They are pending even if
             /// `clients` names them too.
             pending: Option<Nodes>,
+            /// Further pending clients, which a server counts once they have taken part in three rounds in a row.
+            accepted: Option<Nodes>,
         }
         /// Replaces the allow-list of servers, without a restart. It needs a deployment.
         ///

@@ -94,21 +94,23 @@ pub(super) async fn allow_clients<S: Site>(
     nodes: &Nodes,
     clients: Option<&Nodes>,
     pending: Option<&Nodes>,
+    accepted: Option<&Nodes>,
 ) -> StepResult<Effect> {
     require_hardened(run)?;
     let clients = select::optional_nodes(run, clients, Purpose::Configure).await?;
     let pending = select::optional_nodes(run, pending, Purpose::Configure).await?;
+    let accepted = select::optional_nodes(run, accepted, Purpose::Configure).await?;
 
     let mut effects = Vec::new();
     let nodes = select::nodes(run, nodes, Purpose::Configure).await?;
     for &node in &nodes {
         let old = run.cluster.cast().client_list(node).unwrap_or_default();
-        let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending);
+        let list = run.cluster.cast_mut().allow_clients(node, &clients, &pending, &accepted);
         run.machines.write_client_list(node, &old, &list);
 
         effects.push(run.effect_of().allow_list(node, Role::Client, &old.admitted(), &list.admitted()));
-        if list.pending != old.pending {
-            effects.push(run.effect_of().allow_list(node, Role::Client, &old.pending, &list.pending));
+        for (old, new) in [(&old.pending, &list.pending), (&old.accepted, &list.accepted)] {
+            effects.extend((old != new).then(|| run.effect_of().allow_list(node, Role::Client, old, new)));
         }
         run.site().allow_clients(node, list).map_err(|stop| run.failures().site_stopped(stop))?;
     }

@@ -1,6 +1,6 @@
 //! Starts with one wrong setting that is then corrected, for every variable that a scenario can set.
 
-use zipnet_facts::variable::{GATED_READERS, Holds, NEW_LOG, PROXY, RELAY_OF, RELAYS, TCP};
+use zipnet_facts::variable::{FOUNDER, GATED_READERS, Holds, NEW_LOG, PROXY, RELAY_OF, RELAYS, TCP};
 use zipnet_facts::{VARIABLES, Variable};
 
 use super::instance::{Kind, Node};
@@ -23,7 +23,7 @@ pub(super) fn wrong_values(variable: &Variable) -> &'static [&'static str] {
         Holds::Count { .. } => &["1", "30"],
         Holds::Rounds => &["30"],
         Holds::NumberOrShare => &["0", "90%"],
-        Holds::Flag if variable.name == GATED_READERS => &[],
+        Holds::Flag if [FOUNDER, GATED_READERS].contains(&variable.name) => &[],
         Holds::Flag => &["true"],
         Holds::Filter => &["error"],
         Holds::SecretFile

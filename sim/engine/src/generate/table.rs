@@ -82,7 +82,7 @@ pub(super) const ROWS: &[Row] = &[
     Row::does("delist", &[Client], "allow-clients = { node = <$keepers|$some_keepers>, clients = $other_clients }")
         .until(LIST_ALL_CLIENTS).holding(Shared("lists")).given(&[Descriptor]).weight(3),
     Row::does("pending", &[Client],
-        "allow-clients = { node = <$keepers|$some_keepers>, clients = $other_clients, pending = $node }")
+        "allow-clients = { node = <$keepers|$some_keepers>, clients = $other_clients, <pending|accepted> = $node }")
         .until(LIST_ALL_CLIENTS).holding(Shared("lists")).given(&[Descriptor]).weight(3),
     Row::does("refuse", &[Server], "refuse = { node = $node, client = $other }").with(&[Client])
         .ending(Needs::Process, "refuse = { node = $node, client = $other, withdraw = true }"),

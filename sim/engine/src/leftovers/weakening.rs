@@ -87,5 +87,5 @@ fn describe(variable: &Variable, value: Option<&str>) -> String {
 
 fn group_size(cast: &Cast, node: NodeId) -> GroupSize {
     let listed = cast.allow_list(node, Role::Client).map_or(0, |clients| clients.len());
-    GroupSize::new(listed, cast.pending_clients(node).len())
+    GroupSize::new(listed, cast.pending_clients(node).len() - cast.accepted_clients(node).len())
 }

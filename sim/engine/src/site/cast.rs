@@ -478,8 +478,7 @@ impl Cast {
         self.recommended_bootstrap(node).unwrap_or_else(|| starter.into_iter().collect())
     }
 
-    /// Chooses the server that starts a deployment's log. With `None`, all have bootstrap peers, as after
-    /// `zipnet deployment apply --founded`.
+    /// Chooses the server that starts a deployment's log. With `None`, none does.
     pub(crate) fn set_log_starter(&mut self, home: usize, server: Option<NodeId>) {
         self.log_starters[home] = server;
     }

@@ -2,7 +2,7 @@
 
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_link::status::Status;
-use zipnet_scenarios_format::words::{self};
+use zipnet_scenarios_format::words;
 
 use super::cast::NodeId;
 use super::{Foreseen, Judged, Later, NO_READERS, Refusal};

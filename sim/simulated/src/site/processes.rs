@@ -222,6 +222,11 @@ impl Processes for Machines {
             self.simulation.now(),
             Seen::Setting(Setting::AllowedClients(&list.counted)),
         );
+        self.collector.look(
+            node,
+            self.simulation.now(),
+            Seen::Setting(Setting::AcceptedClients(&list.accepted)),
+        );
         self.collector.look(node, self.simulation.now(), Seen::Access(Access::Lists(&listed)));
         handle.list_clients(list);
 

@@ -3,10 +3,11 @@
 use std::convert::Infallible;
 use std::future::pending;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use zipnet_channel::host::Guest;
+use zipnet_core::types::id::PeerId;
 use zipnet_process::{admin, audit_log, terminal};
 
 use super::Signals;
@@ -42,17 +43,18 @@ pub(super) async fn run(
     state_dir: Option<&Path>,
     signals: &mut Signals,
 ) -> Outcome {
+    let mut logs = AuditLogs { folder: state_dir.map(|folder| folder.join("audit")), node: None };
     let node = async {
         // After this, the guest holds only logs of the new process, whose names sort by age.
-        Warnings::default().note(collect_audit_logs(guest, state_dir, false).await);
+        Warnings::default().note(logs.collect(guest, false).await);
         host.send_all(guest).await?;
         guest.start().await?;
         let code = tokio::select! {
             code = guest.exit_code() => code.map_err(|_| CliError::from("the guest ended before its node did")),
             Err(reason) = relay_commands(guest, state_dir) => Err(reason),
-            never = synchronize(guest, &mut host, state_dir) => match never {},
+            never = synchronize(guest, &mut host, &mut logs) => match never {},
         }?;
-        Warnings::default().note(collect_audit_logs(guest, state_dir, false).await);
+        Warnings::default().note(logs.collect(guest, false).await);
         Ok(code)
     };
     let stopping = async {
@@ -84,25 +86,34 @@ async fn relay_commands(guest: &Guest, state_dir: Option<&Path>) -> Result<Infal
     }
 }
 
-async fn synchronize(guest: &Guest, host: &mut HostFolder, state_dir: Option<&Path>) -> Infallible {
+async fn synchronize(guest: &Guest, host: &mut HostFolder, audit_logs: &mut AuditLogs) -> Infallible {
     let (mut files, mut logs) = (Warnings::default(), Warnings::default());
     loop {
         tokio::time::sleep(POLL).await;
         files.note(host.send_changes(guest).await);
-        logs.note(collect_audit_logs(guest, state_dir, true).await);
+        logs.note(audit_logs.collect(guest, true).await);
     }
 }
 
-async fn collect_audit_logs(
-    guest: &Guest,
-    state_dir: Option<&Path>,
-    is_running: bool,
-) -> Result<(), CliError> {
-    let Some(folder) = state_dir.map(|folder| folder.join("audit")) else { return Ok(()) };
-    let newest = guest.collect_audit_logs(&folder, is_running).await;
-    let newest = newest.path_context("failed to collect audit logs in", &folder)?;
-    let Some(node) = newest.as_deref().and_then(audit_log::author) else { return Ok(()) };
-    audit_log::tidy(&folder, node).path_context("failed to delete old audit logs in", &folder)
+/// The host's copies of a guest's audit logs.
+struct AuditLogs {
+    folder: Option<PathBuf>,
+    /// Their author, once the guest has handed one over.
+    node: Option<PeerId>,
+}
+
+impl AuditLogs {
+    /// Deletes old logs even if collecting fails, because a full disk may be the cause.
+    async fn collect(&mut self, guest: &Guest, is_running: bool) -> Result<(), CliError> {
+        let Some(folder) = &self.folder else { return Ok(()) };
+        let newest = guest.collect_audit_logs(folder, is_running).await;
+        if let (None, Ok(Some(log))) = (self.node, &newest) {
+            self.node = audit_log::author(log);
+        }
+        let tidied = self.node.map_or(Ok(()), |node| audit_log::tidy(folder, node));
+        newest.path_context("failed to collect audit logs in", folder)?;
+        tidied.path_context("failed to delete old audit logs in", folder)
+    }
 }
 
 /// Prints a recurring failure once.

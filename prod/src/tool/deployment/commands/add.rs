@@ -35,10 +35,9 @@ pub(crate) struct Arguments {
     /// The operator's offline key [default: one in FOLDER/offline]
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Let new members take part without counting for the floor, so that no round waits for another operator.
-    /// Follow it with zipnet deployment count.
+    /// Never count the new members for the floor [default: once they take part]
     #[arg(long)]
-    pending: bool,
+    bot: bool,
     /// What zipnet deployment request has written for a node that keeps its own secret.
     #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = ["address", "id"])]
     request: Vec<PathBuf>,
@@ -56,7 +55,8 @@ pub(super) struct Newcomer<'a> {
     pub(super) address: Option<&'a String>,
     pub(super) requests: &'a [PathBuf],
     pub(super) key: Option<&'a PathBuf>,
-    pub(super) is_pending: bool,
+    /// Whether a member is to count once it takes part.
+    pub(super) counts: bool,
     /// Its id, if it is only to be listed.
     pub(super) id: Option<PeerId>,
 }
@@ -76,11 +76,11 @@ pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<
         address: arguments.address.as_ref(),
         requests: &arguments.request,
         key: arguments.key.as_ref(),
-        is_pending: arguments.pending,
+        counts: !arguments.bot,
         id: arguments.id,
     };
     match (arguments.kind, arguments.id) {
-        (kind, _) if kind != Kind::Client && arguments.pending => bail!("only a client can be pending"),
+        (kind, _) if kind != Kind::Client && arguments.bot => bail!("only a client can be a bot"),
         (Kind::Archive, _) => add_archive(deployment, newcomer),
         (Kind::Reader, _) => add_reader(deployment, newcomer),
         (kind, Some(peer)) => {
@@ -228,7 +228,8 @@ fn enlist(deployment: &mut Deployment, mut node: Node, newcomer: &Newcomer<'_>) 
     }
     sign(deployment, &mut node, newcomer)?;
     deployment.overrides.peers.insert(node.peer);
-    if newcomer.is_pending {
+    if node.kind == Kind::Client {
+        deployment.newcomers.decide(node.peer, newcomer.counts);
         return Ok(deployment.next.admit_pending(node.peer)?);
     }
     Ok(deployment.next.admit(node)?)

@@ -1,54 +1,58 @@
 //! `zipnet deployment apply`: follows an edit of the description, another operator's copy or offer of it, or a
 //! statement.
 
-use std::io::BufRead as _;
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::pasted;
-use zipnet_facts::variable::BOOTSTRAP;
+use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_link::config::Warning;
 use zipnet_link::config::descriptor::parse_statement;
 use zipnet_process::terminal;
 
 use super::arguments::ChangeFlags;
-use super::offers;
+use super::offers::{self, Offered};
+use super::running;
 use crate::digits;
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::files::folder::{Deployment, is_described};
+use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::node_folder::{self, MEMBER_NAMES};
 use crate::tool::deployment::files::own_key::OWN_KEY;
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::{particulars, receive};
+use crate::tool::deployment::rules::plan::{particulars, receive, review, risk};
 use crate::tool::descriptor::verify::Fingerprint;
 use crate::tool::writes::{Files, Mode};
 
-/// Update the nodes' files from deployment.toml, after merging another operator's copy or statement if one is
-/// given; needs no operator key.
+/// Do what is due: show the other operators' changes and ask, then update, install and restart your nodes; needs no
+/// operator key.
 #[derive(clap::Args)]
-#[command(group = ArgGroup::new("source").args(["file", "from"]))]
+#[command(
+    group = ArgGroup::new("source").args(["file", "from"]),
+    after_help = "Without a terminal, it takes an offer only with --from. A new server takes the file \
+        committee-secret that is beside FILE, and every server takes the names in member-names there."
+)]
 pub(crate) struct Arguments {
     /// The deployment folder.
     pub(super) folder: PathBuf,
     /// Another operator's deployment.toml, which is merged into this one, or a signed statement.
     file: Option<PathBuf>,
-    /// Merge the description that this server offers to your running node, after showing the change and asking.
+    /// Consider only what this server offers to your running node.
     #[arg(long, value_name = "SERVER")]
-    from: Option<String>,
+    pub(super) from: Option<String>,
     /// Do not ask, whatever is offered by now.
     #[arg(long, requires = "from", conflicts_with = "force")]
     pub(super) yes: bool,
-    /// Install, and restart the services that need it. A server first waits for all other voters.
-    #[arg(long, conflicts_with = "dry_run")]
-    pub(super) restart: bool,
+    /// Let these pending members count for your floor once they take part, without asking.
+    #[arg(long, value_name = "PEER", value_delimiter = ',', value_parser = digits::id)]
+    accept: Vec<PeerId>,
     /// Your public operator key, for the folder of a further server, which then verifies it.
     #[arg(long, value_name = "DIGITS", value_parser = digits::id)]
     own_key: Option<PeerId>,
-    /// After the first round: give the first server its bootstrap peers.
-    #[arg(long)]
-    founded: bool,
     /// Take only its nodes, members and statements.
     #[arg(long, requires = "source")]
     keep_settings: bool,
@@ -68,10 +72,20 @@ impl Arguments {
     }
 }
 
+/// A server whose offer is to be merged.
+#[derive(Clone, Copy)]
+pub(super) struct Sender<'a> {
+    /// What names it in this folder.
+    pub(super) server: &'a str,
+    /// The description before this command took any offer.
+    pub(super) start: Option<&'a Description>,
+}
+
 /// Also returns whose offer it has merged, in words.
-pub(crate) async fn run(
+pub(super) async fn run(
     mut files: Files,
     arguments: &Arguments,
+    sender: Option<Sender<'_>>,
 ) -> Result<(Deployment, Option<String>), CliError> {
     let (mut statement, mut other, mut warnings) = (None, None, Vec::new());
     if let Some(path) = &arguments.file {
@@ -87,21 +101,17 @@ pub(crate) async fn run(
             }
         }
     }
-    let mut deployment = Deployment::open(files)?;
+    let mut deployment = running::open(files).await?;
     if let Some(statement) = statement {
         deployment.next.follow(&statement)?;
     } else if let Some((path, other)) = other {
         merge(&mut deployment, &other, &warnings, &path.to_string_lossy(), arguments)?;
+        take_files_beside(&mut deployment, path)?;
     }
 
     let mut origin = None;
-    if let Some(server) = &arguments.from {
-        let (description, whose) = offers::fetch(&deployment, server).await?;
-        merge(&mut deployment, &description, &[], "the offer", arguments)?;
-        for line in particulars::lines(&deployment.applied, &deployment.next) {
-            deployment.report.note("the offer", &terminal::one_line(&line));
-        }
-        origin = Some(whose);
+    if let Some(sender) = sender {
+        origin = Some(take_offer(&mut deployment, sender, arguments).await?);
     }
 
     if let Some(key) = &arguments.own_key {
@@ -112,8 +122,11 @@ pub(crate) async fn run(
             bail!("this folder belongs to another operator key: leave out --own-key");
         }
     }
-    for folder in deployment.folders.iter_mut().filter(|folder| arguments.founded && folder.is_active()) {
-        folder.next.settings.enable(BOOTSTRAP);
+    for member in &arguments.accept {
+        if !deployment.next.members.contains(member) {
+            bail!("--accept names {}, which is not a member", member.short());
+        }
+        deployment.newcomers.decide(*member, true);
     }
     if deployment.is_first && arguments.fingerprint.expected.is_none() {
         if deployment.is_member() && arguments.file.is_some() {
@@ -145,6 +158,67 @@ pub(crate) async fn run(
     Ok((deployment, origin))
 }
 
+/// Returns whose offer it is, in words.
+async fn take_offer(
+    deployment: &mut Deployment,
+    sender: Sender<'_>,
+    arguments: &Arguments,
+) -> Result<String, CliError> {
+    const SOURCE: &str = "the offer";
+
+    let Offered { description, names, origin } = offers::fetch(deployment, sender.server).await?;
+    let before = deployment.next.clone();
+    merge(deployment, &description, &[], SOURCE, arguments)?;
+    // Several small offers must not add up to what a single one could not do.
+    if let Some(start) = sender.start.filter(|start| start.members != before.members) {
+        risk::collect(&mut deployment.risks, review::large_turnover(start, &deployment.next));
+    }
+
+    for line in particulars::lines(&before, &deployment.next) {
+        deployment.report.note(SOURCE, &terminal::one_line(&line));
+    }
+    let known = member_names::all(&deployment.files)?;
+    for member in before.beyond(&deployment.next, Kind::Client) {
+        known
+            .get(&member)
+            .inspect(|name| deployment.report.note(SOURCE, &format!("removes {name:?}, who is {member}")));
+    }
+
+    if deployment.has_server() {
+        member_names::receive(deployment, &names.members, SOURCE)?;
+        // Only a newcomer can be declared a bot, so that no offer takes back an acceptance.
+        let admitted = BTreeSet::from_iter(deployment.next.beyond(&before, Kind::Client));
+        for bot in &names.bots & &admitted {
+            deployment.newcomers.decide(bot, false);
+        }
+    }
+    Ok(origin)
+}
+
+/// Takes what only servers get from the folder of a received description.
+fn take_files_beside(deployment: &mut Deployment, description: &Path) -> Result<(), CliError> {
+    if !deployment.has_server() {
+        return Ok(());
+    }
+    let beside = Files::new(description.parent().unwrap_or(description));
+    let source = beside.root().join(MEMBER_NAMES);
+    member_names::receive(deployment, &member_names::all(&beside)?, &source.to_string_lossy())?;
+
+    let Deployment { files, folders, report, .. } = deployment;
+    for server in folders.iter().filter(|folder| folder.is_new) {
+        let Some(path) = server.file(COMMITTEE_SECRET_FILE).filter(|path| !files.exists(path)) else {
+            continue;
+        };
+        let name = Path::new(path.file_name().unwrap_or_default());
+        let source = beside.root().join(name);
+        if let Some(secret) = node_folder::read_secret(&beside, name) {
+            files.write(&path, secret.path_context("failed to use", &source)? + "\n", Mode::Secret);
+            report.note(&server.name, &format!("has copied {}, so delete that file", source.display()));
+        }
+    }
+    Ok(())
+}
+
 /// Merges another operator's copy, which `source` names. A file and an offer pass the same checks.
 fn merge(
     deployment: &mut Deployment,
@@ -162,20 +236,4 @@ fn merge(
         receive::merge(&deployment.applied, &deployment.next, other, keeps_settings, &deployment.holder());
     deployment.accept(merged.context(format!("failed to use {source}"))?);
     Ok(())
-}
-
-/// Fails unless the operator agrees to the change that was just shown. It repeats whose change that is, because a long one
-/// would scroll that out of view.
-pub(super) fn confirm(origin: &str) -> Result<(), CliError> {
-    terminal::to_stdout(&format!("\n{origin}\n\nApply this? Type yes or no:\n"));
-
-    let mut answer = String::new();
-    std::io::stdin().lock().read_line(&mut answer).context("failed to read the answer")?;
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(()),
-        _ if answer.is_empty() => {
-            bail!("nothing was changed, because there was no answer. In a script, pass --yes")
-        }
-        _ => bail!("nothing was changed"),
-    }
 }

@@ -22,10 +22,7 @@ pub(super) struct ChangeFlags {
     /// Write the steps as a scenario for zipnet-sim, even with --dry-run.
     #[arg(long, value_name = "FILE")]
     pub(super) scenario: Option<PathBuf>,
-    /// Then install or update the nodes of this machine.
-    #[arg(long, conflicts_with = "dry_run")]
-    pub(super) install: bool,
-    /// Install, and also enable and start the service. A running one is not restarted.
+    /// Install this folder's node as a service, and start it. Later changes update it without this flag.
     #[arg(long, conflicts_with = "dry_run")]
     pub(super) start: bool,
 }

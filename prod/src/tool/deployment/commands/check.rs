@@ -37,10 +37,13 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     let own = deployment.verify_own_key()?;
     deployment.note_unverified_keys(&own);
     deployment.plan()?;
-    deployment.report_offers();
+    deployment.report_offers()?;
     deployment.verify_copies(&own);
     let (outdated, running) = (install::outdated(&deployment), running::ask(&deployment).await);
-    let steps = progress::remaining(&deployment.next, &running, |key| deployment.acts_for(key));
+    let mut present = deployment.next.clone();
+    let seen = Vec::from_iter(running.iter().map(|node| node.seen.clone()));
+    progress::catch_up(&mut present, &seen, &deployment.folders)?;
+    let steps = progress::remaining(&present, &running, |key| deployment.acts_for(key));
 
     let answering = Vec::from_iter(running.iter().map(|node| node.folder.name.clone()));
 
@@ -100,7 +103,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
         {
             report.note(
                 &folder.name,
-                &format!("has no {BOOTSTRAP}, and could start a second log: after the first round, run apply --founded"),
+                &format!("has no {BOOTSTRAP}, and would start a second log after losing its disk"),
             );
         }
     }

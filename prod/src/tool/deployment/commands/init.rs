@@ -215,10 +215,7 @@ fn next_steps(deployment: &mut Deployment, traffic: &str, is_dry: bool) -> Strin
             &format!("zipnet tail --descriptor {file} --secret-file client-1/secret"),
         ],
     );
-    report.step(
-        "After the first round, give server-1 its bootstrap peers, and run its ./install again:",
-        &["zipnet deployment apply . --founded"],
-    );
+
     let sharing = format!("Give readers {file}, and its fingerprint over another channel.");
     if deployment.next.descriptor.is_private {
         report.step(

@@ -1,19 +1,22 @@
 //! `zipnet deployment install`: installs or updates a node as a systemd service.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process;
 
 use zipnet_facts::ExitCode;
+use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::connection::offer;
-use zipnet_process::terminal;
+use zipnet_process::{admin, terminal};
 
 use super::arguments::kind;
+use super::{consent, publish};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::machine::{Machine, Service};
 use crate::tool::deployment::files::install::probe;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::install::source::{self, Source};
+use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind};
 use crate::tool::deployment::rules::plan::installation::Decision;
@@ -26,6 +29,8 @@ struct Options<'a> {
     is_forced: bool,
     is_dry: bool,
     starts: bool,
+    /// The change that this installation is part of. Its command restarts the service, or prints that step.
+    change: Option<&'a Deployment>,
 }
 
 /// The package does not create this user.
@@ -57,25 +62,28 @@ pub(crate) struct Arguments {
     start: bool,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Outcome {
+pub(crate) async fn run(arguments: &Arguments) -> Outcome {
     let name = arguments.name.as_deref();
     if name.is_some_and(|name| !node::is_plain(name)) {
         return Err("NAME may contain only letters, digits, '.', '_' and '-'")
             .exit_code(ExitCode::Usage.number());
     }
     let &Arguments { force: is_forced, dry_run: is_dry, start: starts, .. } = arguments;
-    install(&Source::read(&arguments.folder, arguments.kind)?, &Options { name, is_forced, is_dry, starts })
-        .map(|()| 0)
+    let options = Options { name, is_forced, is_dry, starts, change: None };
+    install(&Source::read(&arguments.folder, arguments.kind)?, &options).await.map(|()| 0)
 }
 
 /// The kinds of nodes that can be installed at once, in the planner's order. An update that comes after the end of a node
-/// has to wait while that node runs here.
+/// or of the log has to wait while that node runs here.
 pub(crate) fn due(deployment: &Deployment, steps: &[Step]) -> Vec<Kind> {
+    let mut steps = steps.to_vec();
+    publish::resume(deployment, &mut steps);
     let runs = |peer| {
         let site = deployment.folder(peer).and_then(|folder| Site::find(&deployment.files, folder));
         site.is_some_and(|site| deployment.files.exists(site.state.join("admin.sock")))
     };
     let blocks = |step: &Step| match step {
+        Step::StopAll => deployment.folders.iter().filter_map(|folder| folder.peer).any(runs),
         Step::Retire(server) => runs(*server),
         Step::Stop(_, peers) => peers.iter().copied().any(runs),
         _ => false,
@@ -83,43 +91,55 @@ pub(crate) fn due(deployment: &Deployment, steps: &[Step]) -> Vec<Kind> {
     let place =
         |own: &Kind| steps.iter().position(|step| matches!(step, Step::Update { kind, .. } if kind == own));
     let end = steps.iter().position(blocks).unwrap_or(steps.len());
+    if steps.get(end) == Some(&Step::StopAll) {
+        return Vec::new();
+    }
     let mut kinds = Vec::from_iter(Kind::ALL.into_iter().filter(|kind| place(kind) < Some(end)));
     kinds.sort_by_key(place);
     kinds
 }
 
-/// Updates those nodes of a deployment that are installed on this machine, or installs its only node. This is never
-/// forced, because the operator has not seen the installation's own risks.
-pub(crate) fn all(deployment: &Deployment, due: &[Kind], starts: bool) -> Outcome {
-    let run = || -> Result<(), CliError> {
-        install_last_offers(deployment)?;
-        let (installed, mut others) = partition(deployment)?;
-        let is_alone = installed.is_empty() && others.len() == 1;
-        let chosen = if is_alone { std::mem::take(&mut others) } else { installed };
-        match others.iter().find(|it| it.is_new).or(others.first()) {
-            Some(other) if chosen.is_empty() || starts => {
-                let script = word(&deployment.files.root().join(other.path("install")));
-                bail!("several nodes are here, so give each new one a name of its own: {script} --start NAME")
-            }
-            None if chosen.is_empty() && !deployment.folders.iter().any(|folder| folder.is_removed) => {
-                bail!("the folder has no node that is in use")
-            }
-            Some(_) | None => {}
+/// Whether a node of this folder is installed on this machine, as far as this user can see.
+pub(super) fn has_service(deployment: &Deployment) -> bool {
+    let installed = Machine::read().identities().unwrap_or_default();
+    let mut identities =
+        deployment.folders.iter().filter_map(|it| source::identity(it.peer, &it.next.settings));
+    !installed.is_empty() && identities.any(|identity| installed.contains_key(&identity))
+}
+
+/// Updates those nodes of a deployment that are installed on this machine. If it `starts` them, it may install the
+/// folder's only node. `is_forced` accepts the risks that only the machine has.
+pub(super) async fn all(
+    deployment: &Deployment,
+    due: &[Kind],
+    starts: bool,
+    is_forced: bool,
+) -> Result<(), CliError> {
+    install_last_offers(deployment)?;
+    let (mut chosen, others) = partition(deployment)?;
+    match others.iter().find(|it| it.is_new).or(others.first()) {
+        _ if !starts => {}
+        Some(only) if chosen.is_empty() && others.len() == 1 => chosen.push(only),
+        Some(other) => {
+            let script = word(&deployment.files.root().join(other.path("install")));
+            bail!("several nodes are here, so give each new one a name of its own: {script} --start NAME")
         }
-        for folder in chosen.iter().filter(|folder| !due.contains(&folder.kind)) {
-            terminal::to_stdout(&format!(
-                "\n{} is not updated yet, because other steps come first.\n",
-                folder.name
-            ));
+        None if chosen.is_empty() => bail!("the folder has no node that is in use"),
+        None => {}
+    }
+    for folder in chosen.iter().filter(|folder| !due.contains(&folder.kind)) {
+        terminal::to_stdout(&format!(
+            "\n{} is not updated yet, because other steps come first.\n",
+            folder.name
+        ));
+    }
+    let options = Options { is_forced, starts, change: Some(deployment), ..Options::default() };
+    for kind in due {
+        for folder in chosen.iter().filter(|folder| folder.kind == *kind) {
+            install(&source(deployment, folder)?, &options).await?;
         }
-        due.iter().flat_map(|kind| chosen.iter().filter(|folder| folder.kind == *kind)).try_for_each(
-            |folder| {
-                terminal::to_stdout(&format!("\nInstalling {}:\n", folder.name));
-                install(&source(deployment, folder)?, &Options { starts, ..Options::default() })
-            },
-        )
-    };
-    run().context("the folder is saved, but installing has failed").map(|()| 0)
+    }
+    Ok(())
 }
 
 /// Lets the removed servers that are installed here offer the description that removes them.
@@ -142,7 +162,7 @@ pub(crate) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
         let service = machine.service(&source, None)?;
         let decision = machine.prepare(&source, &service)?;
         Ok(if decision.difference.effect != Effect::None {
-            Some("this machine has other files: install it")
+            Some("this machine has other files: run zipnet deployment apply")
         } else {
             machine
                 .awaits_restart(&service)
@@ -171,29 +191,63 @@ fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliErr
     Source::read(&deployment.files.root().join(&folder.name), Some(folder.kind))
 }
 
-fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
-    let &Options { name, is_forced, is_dry, starts } = options;
+async fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError> {
+    let &Options { name, is_dry, starts, change, .. } = options;
     source.verify_own_key()?;
     let mut machine = if is_dry { Machine::read() } else { Machine::lock()? };
     let service = machine.service(source, name)?;
     let mut decision = machine.prepare(source, &service)?;
     probe::ask(&machine, &service, &decision.settings)?;
     decision.compare(source.kind, &source.node, source.beside());
-    if !is_forced && !decision.risks.is_empty() {
-        let (risks, script) = (risk::lines(&decision.risks), word(&source.folder().join("install")));
-        bail!("{risks}\nNothing was installed. If this is intended, run {script} --force");
+    accept_risks(source, &decision, options)?;
+
+    if !is_dry && tell_max_absent(&machine.state(service.name()), &decision.settings).await {
+        decision.difference.effect = decision.difference.effect_once_told;
     }
-    decision.risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
     let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);
     let mut lines = decision.lines(service.is_installed(), if is_dry { "would update" } else { "updated" });
     if is_dry {
         lines.push("nothing was changed, because this is a dry run".to_owned());
     } else {
         machine.commit(&service, &decision)?;
+    }
+    if change.is_some() && !lines.is_empty() {
+        lines.insert(0, format!("\nInstalling {}:", service.unit()));
+    } else if change.is_none() && !is_dry {
         lines.extend(next_steps(&service, &decision, needs_restart, starts));
     }
-    terminal::to_stdout(&(lines.join("\n") + "\n"));
+    terminal::to_stdout(&String::from_iter(lines.into_iter().map(|line| line + "\n")));
     if starts { start(&service) } else { Ok(()) }
+}
+
+/// The consent to a change covers its installation, but not what only this machine would lose.
+fn accept_risks(source: &Source, decision: &Decision, options: &Options<'_>) -> Result<(), CliError> {
+    let mut risks = decision.risks.clone();
+    if let Some(Deployment { risks: agreed, applied, next, .. }) = options.change {
+        risks.retain(|risk| !risk.is_agreed(agreed, [applied, next]));
+    }
+    if options.is_forced {
+        risks.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}")));
+        return Ok(());
+    }
+    let may_ask = options.change.is_some() && consent::can_ask();
+    if risks.is_empty() || may_ask && consent::accepts_all(&risks)? {
+        return Ok(());
+    }
+    let script = word(&source.folder().join("install"));
+    bail!("{}\nNothing was installed. If this is intended, run {script} --force", risk::lines(&risks))
+}
+
+/// Gives a running server the `ZIPNET_MAX_ABSENT` of these settings. Returns whether it has taken that.
+pub(super) async fn tell_max_absent(state: &Path, settings: &EnvFile) -> bool {
+    let Some(value) = settings.get(MAX_ABSENT) else { return false };
+    admin::ask(state, "/max-absent", Some(value.into())).await.is_ok_and(|answer| answer.status == 200)
+}
+
+/// Whether a node's service has been updated in a way that needs a restart, and has had none since.
+pub(super) fn awaits_restart(deployment: &Deployment, folder: &NodeFolder) -> Result<bool, CliError> {
+    let machine = Machine::read();
+    Ok(machine.awaits_restart(&machine.service(&source(deployment, folder)?, None)?))
 }
 
 fn next_steps(service: &Service, decision: &Decision, needs_restart: bool, starts: bool) -> Vec<String> {

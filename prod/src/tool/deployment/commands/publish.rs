@@ -97,7 +97,7 @@ pub(crate) async fn run(mut deployment: Deployment, arguments: &Arguments) -> Re
         publish(&publication).await?;
     }
 
-    let mut deployment = Deployment::open(Files::lock(&arguments.folder)?)?;
+    let mut deployment = running::open(Files::lock(&arguments.folder)?).await?;
     deployment.own_keys = deployment.ownership()?.keys;
     for server in Vec::from_iter(deployment.next.of_kind(Kind::Server).cloned()) {
         let is_named =

@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
     /// For a new operator's server: its offline key, which is created if necessary.
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Where to put a copy of the public file. The operators know a member by this file's name.
+    /// Where to put a copy of the public file. All servers' operators know a member by this file's name.
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
 }

@@ -1,17 +1,34 @@
 //! Asks the nodes of a folder that run on this machine how far they have followed it.
 
+use std::path::Path;
 use std::rc::Rc;
 
-use zipnet_link::config::descriptor::Descriptor;
+use zipnet_facts::variable::FOUNDER;
+use zipnet_link::config::descriptor::{Descriptor, STATEMENTS_FILE, parse_statement};
 use zipnet_link::config::parse_peer;
 use zipnet_link::status::Status;
 use zipnet_process::admin::Started;
 
+use crate::error::CliError;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
+use crate::tool::deployment::rules::configuration::Configuration;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::progress::Running;
+use crate::tool::deployment::rules::plan::progress::{self, Running, Seen};
 use crate::tool::node::page;
+use crate::tool::writes::Files;
+
+/// Opens a folder, and brings it up to date with what its nodes have seen.
+pub(super) async fn open(files: Files) -> Result<Deployment, CliError> {
+    let mut deployment = Deployment::open(files)?;
+    let seen = Vec::from_iter(ask(&deployment).await.into_iter().map(|node| node.seen));
+    progress::catch_up(&mut deployment.next, &seen, &deployment.folders)?;
+    if seen.iter().any(|node| node.has_had_round) {
+        deployment.folders.iter_mut().for_each(|folder| folder.next.settings.set(FOUNDER, ""));
+    }
+    Ok(deployment)
+}
 
 /// The servers, aggregators and relays that answer.
 pub(super) async fn ask(deployment: &Deployment) -> Vec<Running<'_>> {
@@ -26,16 +43,32 @@ pub(super) async fn ask(deployment: &Deployment) -> Vec<Running<'_>> {
             .filter(|server| server.vote == "voter" && !["leaving", "retired"].contains(&&*server.standing))
             .filter_map(|server| Some((parse_peer(&server.peer)?, server.linked)));
 
-        let Ok(Started { settings, descriptor, .. }) = page(&state, "/started").await else { continue };
-        let mut started = folder.stored.clone();
-        // A variable that the folder lacks may come from a flag or the unit, which a restart would not change.
-        for (variable, value) in
-            settings.iter().filter(|(name, _)| folder.stored.settings.get(name).is_some())
-        {
-            started.settings.set(variable, value);
-        }
-        started.descriptor = descriptor.and_then(|text| Descriptor::parse(&text).ok()).map(Rc::new);
-        all.push(Running { folder, peer, started, voters: voters.collect() });
+        let Some(started) = started(folder, &state).await else { continue };
+        all.push(Running { folder, peer, started, voters: voters.collect(), seen: seen(&status, &state) });
     }
     all
+}
+
+/// The files of a folder, with what its running node has started with instead.
+pub(super) async fn started(folder: &NodeFolder, state: &Path) -> Option<Configuration> {
+    let Started { settings, descriptor, .. } = page(state, "/started").await.ok()?;
+    let mut started = folder.stored.clone();
+    // A variable that the folder lacks may come from a flag or the unit, which a restart would not change.
+    for (variable, value) in settings.iter().filter(|(name, _)| folder.stored.settings.get(name).is_some()) {
+        started.settings.set(variable, value);
+    }
+    started.descriptor = descriptor.and_then(|text| Descriptor::parse(&text).ok()).map(Rc::new);
+    Some(started)
+}
+
+fn seen(status: &Status, state: &Path) -> Seen {
+    let stored = Files::new(state).text(Path::new(STATEMENTS_FILE)).ok().flatten().unwrap_or_default();
+    let counted = status.accepted_clients.iter().filter(|(_, counts)| **counts);
+    let committee = status.servers.iter().filter(|server| server.vote != "none");
+    Seen {
+        statements: stored.lines().filter_map(|line| parse_statement(line).ok()).collect(),
+        counted: counted.filter_map(|(member, _)| parse_peer(member)).collect(),
+        committee: status.votes.then(|| committee.filter_map(|server| parse_peer(&server.peer)).collect()),
+        has_had_round: status.finalized_count > 0,
+    }
 }

@@ -12,11 +12,9 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::member_names::MemberNames;
 use crate::tool::deployment::rules::adopt::Listed;
 use crate::tool::deployment::rules::configuration::ids;
+use crate::tool::deployment::rules::names::DIGITS_MIN;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::words::names;
-
-/// Fewer digits of a peer id could match another node after a typing mistake.
-const DIGITS_MIN: usize = 6;
 
 /// A node under one of its names.
 #[derive(Clone, Debug)]

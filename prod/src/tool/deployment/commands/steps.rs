@@ -2,19 +2,17 @@
 
 mod own;
 
-use std::cell::LazyCell;
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{BOOTSTRAP, COMMITTEE_SECRET_FILE};
+use zipnet_facts::variable::{COMMITTEE_SECRET_FILE, FOUNDER};
 use zipnet_transport::http::redacted;
 
 use self::own::Own;
-use super::restart;
+use super::install::has_service;
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
-use crate::tool::deployment::files::member_names;
-use crate::tool::deployment::files::node_folder::REQUEST;
+use crate::tool::deployment::files::node_folder::{MEMBER_NAMES, REQUEST};
 use crate::tool::deployment::files::statements::signed_here;
 use crate::tool::deployment::rules::description::file::NAME as DESCRIPTION;
 use crate::tool::deployment::rules::local::NodeFolder;
@@ -25,7 +23,6 @@ use crate::tool::deployment::rules::plan::{Effect, Step, review};
 use crate::tool::descriptor::FILE as DESCRIPTOR;
 use crate::tool::memberships::DISCARDS;
 use crate::tool::shell::word;
-use crate::tool::words::names;
 
 /// A sentence, and the lines of its commands.
 type Words = (String, String);
@@ -37,6 +34,18 @@ fn plain(text: impl Into<String>) -> Vec<Words> {
 impl Deployment {
     /// Adds the steps to the report. This command installs the nodes of the kinds in `installed`.
     pub(crate) fn describe(&mut self, steps: &[Step], installed: &[Kind]) {
+        self.all_words(steps, installed)
+            .iter()
+            .for_each(|(text, commands)| self.report.step(text, &[commands]));
+    }
+
+    /// Whether this folder has a part in these steps, once its nodes are installed.
+    pub(super) fn has_part_in(&self, steps: &[Step]) -> bool {
+        let steps = Vec::from_iter(steps.iter().filter(|step| !matches!(step, Step::Count(_))).cloned());
+        !self.all_words(&steps, &Kind::ALL).is_empty()
+    }
+
+    fn all_words(&self, steps: &[Step], installed: &[Kind]) -> Vec<Words> {
         let mut all = if self.is_independent() {
             Own { deployment: self, steps, installed }.words()
         } else {
@@ -47,27 +56,18 @@ impl Deployment {
                 .collect()
         };
         all.dedup();
-        all.iter().for_each(|(text, commands)| self.report.step(text, &[commands]));
-    }
-
-    /// The flag for the printed commands, if a node of this folder is a service.
-    fn install_flag(&self) -> &'static str {
-        let nodes = self.folders.iter().filter(|folder| folder.kind != Kind::Client);
-        if nodes.filter_map(|folder| Site::find(&self.files, folder)).any(|site| site.service.is_some()) {
-            " --install"
-        } else {
-            ""
-        }
+        all
     }
 
     /// The steps for a folder that has got its first description.
     pub(crate) fn describe_start(&mut self, is_installed: bool) {
         let mut all = Vec::new();
         for folder in self.folders.iter().filter(|it| it.next.descriptor.is_some()) {
-            let starts_log = folder.next.settings.disabled(BOOTSTRAP).is_some();
+            let starts_log = folder.next.settings.get(FOUNDER).is_some();
             if let Some(secret) = folder.file(COMMITTEE_SECRET_FILE).filter(|_| starts_log) {
                 all.extend(plain(format!(
-                    "Give {} to the other servers' operators, over a secure channel.",
+                    "Give {} and {MEMBER_NAMES} to the other servers' operators, over a secure channel. They keep both \
+                     beside {DESCRIPTION}.",
                     secret.display()
                 )));
                 let text = format!(
@@ -79,11 +79,6 @@ impl Deployment {
                 ));
             }
             all.extend(self.start(folder).into_iter().filter(|_| !is_installed));
-            if starts_log {
-                let text = "After the first round, give the server its bootstrap peers, or a lost disk would start a second log:";
-                let flag = if is_installed { " --install" } else { "  # with --install for a service" };
-                all.push((text.to_owned(), format!("zipnet deployment apply . --founded{flag}")));
-            }
         }
         // The operator of a further server has done this already.
         if self.folders.iter().filter_map(|folder| folder.peer).any(|peer| self.next.is_published(peer)) {
@@ -127,7 +122,7 @@ impl Deployment {
                     "Sign and publish a statement with the new address. KEY is the key file of operator {}:",
                     key.short()
                 );
-                vec![(text, format!("zipnet deployment publish . --key KEY{}", self.install_flag()))]
+                vec![(text, "zipnet deployment publish . --key KEY".to_owned())]
             }
             Step::DeclareDead(server) => {
                 let text = format!(
@@ -136,13 +131,7 @@ impl Deployment {
                 );
                 vec![(text, format!("zipnet retire --dead {}", server.short()))]
             }
-            Step::Count(members) => {
-                let text = format!(
-                    "Make the pending members ({}) count for your floor once they take part, or else remove them:",
-                    self.names(members)
-                );
-                vec![(text, format!("zipnet deployment count .{}", self.install_flag()))]
-            }
+            Step::Count(_) => Vec::from_iter(self.decide()),
             Step::Stop(kind, peers) => {
                 let then = if *kind == Kind::Relay {
                     " Its clients move to another relay or to the aggregator."
@@ -191,13 +180,19 @@ impl Deployment {
                 let text = format!(
                     "Remove {name} once its successor takes part, and follow the steps that this prints:"
                 );
-                vec![(
-                    text,
-                    format!("zipnet deployment remove . {}{}", word(Path::new(&name)), self.install_flag()),
-                )]
+                vec![(text, format!("zipnet deployment remove . {}", word(Path::new(&name))))]
             }
             Step::Announce => vec![self.invite(" and readers again, who first stop their programs")],
         }
+    }
+
+    fn decide(&self) -> Option<Words> {
+        let undecided = self.undecided();
+        let text = format!(
+            "Decide whether {} will count for your floor. This asks you, and a script passes --accept with the ids:",
+            self.names(&undecided)
+        );
+        (!undecided.is_empty()).then(|| (text, "zipnet deployment apply .".to_owned()))
     }
 
     fn invite(&self, when: &str) -> Words {
@@ -210,25 +205,6 @@ impl Deployment {
         (text, format!("zipnet join {DESCRIPTOR} --fingerprint \\\n  {}", descriptor.fingerprint()))
     }
 
-    fn names(&self, peers: &[PeerId]) -> String {
-        names(&self.labels(peers))
-    }
-
-    /// What the steps call each peer. Unlike [`Self::names_of`], this uses the private names of members.
-    fn labels(&self, peers: &[PeerId]) -> Vec<String> {
-        // Most steps name no member, and the list can be long.
-        let undescribed = LazyCell::new(|| {
-            let mut names = member_names::all(&self.files).unwrap_or_default();
-            names.extend(self.folders.iter().filter_map(|folder| Some((folder.peer?, folder.name.clone()))));
-            names
-        });
-        let name = |peer: &PeerId| match self.next.node(*peer).or_else(|| self.applied.node(*peer)) {
-            Some(node) => node.name.clone(),
-            None => undescribed.get(peer).map_or_else(|| format!("client {}", peer.short()), Clone::clone),
-        };
-        peers.iter().map(name).collect()
-    }
-
     /// The nodes of a kind that run before and after the change.
     fn running(&self, kind: Kind) -> String {
         let peers = Vec::from_iter(
@@ -237,24 +213,19 @@ impl Deployment {
         if peers.is_empty() { format!("the {}s", kind.name()) } else { self.names(&peers) }
     }
 
-    /// The server of this folder from which the other operators can get the change. A new log needs all nodes stopped.
-    fn offering_server(&self, steps: &[Step]) -> Option<String> {
-        if steps.contains(&Step::StopAll) || self.next.offer().description.is_none() {
-            return None;
-        }
-
-        let servers = || self.folders.iter().filter(|folder| folder.kind == Kind::Server);
-        let mut staying = servers().filter_map(|folder| self.next.node(folder.peer?));
-        if let Some(server) = staying.find(|server| self.next.is_published(server.peer)) {
-            return Some(server.name.clone());
-        }
-
+    /// Whether the other operators can get the change from a server of this folder. A new log needs all nodes stopped.
+    fn can_offer(&self, steps: &[Step]) -> bool {
         // The other nodes keep the last offer of a server that leaves.
-        let runs = |folder: &&NodeFolder| {
+        let runs = |folder| {
             Site::find(&self.files, folder)
                 .is_some_and(|site| self.files.exists(site.state.join("admin.sock")))
         };
-        servers().filter(runs).find_map(|folder| self.next.removals.get(&folder.peer?)?.name.clone())
+        let stays = |folder: &NodeFolder| {
+            !folder.is_removed && folder.peer.is_some_and(|peer| self.next.is_published(peer))
+        };
+        let mut servers = self.folders.iter().filter(|folder| folder.kind == Kind::Server);
+        let fits = self.next.offer().description.is_some();
+        fits && !steps.contains(&Step::StopAll) && servers.any(|folder| stays(folder) || runs(folder))
     }
 
     /// How the other operators get the change from this folder's server, or else as a file.
@@ -262,30 +233,24 @@ impl Deployment {
         if !self.has_other_folders() {
             return Vec::new();
         }
-        let Some(server) = self.offering_server(steps) else { return self.share() };
+        if !self.can_offer(steps) {
+            return self.share();
+        }
 
         let mut all = Vec::new();
-        let mut flag = self.install_flag();
-        if !flag.is_empty() && !is_installed {
+        if has_service(self) && !is_installed {
             all.push((
                 "Let your server offer the change:".to_owned(),
-                format!("zipnet deployment apply .{flag}"),
+                "zipnet deployment apply .".to_owned(),
             ));
         }
-
-        let restart = Step::Update { kind: Kind::Server, effect: Effect::Restart };
-        if !flag.is_empty() && steps.contains(&restart) && restart::is_possible(steps) {
-            flag = " --restart";
-        }
-        let mut command = format!("zipnet deployment apply FOLDER --from {server}{flag}");
+        let mut command = "zipnet deployment apply FOLDER".to_owned();
         if self.applied.descriptor.fingerprint() != self.next.descriptor.fingerprint() {
             command += &format!(" --fingerprint \\\n  {}", self.next.descriptor.fingerprint());
         }
-
         let text = format!(
-            "Tell the other operators what you have changed.{} Each runs this, and follows the steps that it prints. \
-             For a relay, or if that fails, give them {DESCRIPTION} in place of --from:",
-            if self.needs_force() { " They must confirm it with --force." } else { "" }
+            "Tell the other operators what you have changed. Each runs this, which shows the change and asks. For a \
+             relay, or if it shows nothing, give them {DESCRIPTION} to name after FOLDER:"
         );
         all.push((text, command));
         all
@@ -315,10 +280,7 @@ impl Deployment {
         if has_new_descriptor {
             commands = format!("{commands} --fingerprint \\\n  {}", self.next.descriptor.fingerprint());
         }
-        if self.is_independent() {
-            let flag = self.install_flag();
-            commands += &if has_new_descriptor { flag.replace(' ', " \\\n  ") } else { flag.to_owned() };
-        }
+
         vec![(text, commands)]
     }
 
@@ -380,7 +342,7 @@ impl Deployment {
     /// The request of a further server is not signed, so its folder on another machine does not know the operator's key.
     fn start_elsewhere(&self, kind: Kind, peers: &[PeerId]) -> Words {
         let secret = if kind == Kind::Server {
-            " Send the committee secret securely, for the server's folder."
+            " Send the file committee-secret securely, to be kept beside it."
         } else {
             ""
         };
@@ -393,8 +355,8 @@ impl Deployment {
             .find(|statement| peers.iter().all(|peer| statement.declares.servers.contains(peer)));
         let key =
             String::from_iter(own.map(|statement| format!(" \\\n  --own-key \\\n  {}", statement.operator)));
-        let (start, fingerprint) =
-            (self.install_flag().replace("install", "start"), self.next.descriptor.fingerprint());
+        let start = if has_service(self) { " --start" } else { "" };
+        let fingerprint = self.next.descriptor.fingerprint();
         (
             text,
             format!(

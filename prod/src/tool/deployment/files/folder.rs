@@ -1,11 +1,13 @@
 //! A deployment folder in memory. A command edits its next description, and `update` derives everything else from that.
 
 pub(crate) mod inheritance;
+mod newcomers;
 mod offers;
 mod owner;
 mod signing;
 mod update;
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -16,20 +18,22 @@ use zipnet_link::config::descriptor::Descriptor;
 
 use super::node_folder::{APPLIED, REMOVED, REQUEST, REVISION, SETTINGS};
 use super::report::Report;
-use super::statements;
 use super::upgrade::{is_outdated, upgrade};
+use super::{member_names, statements};
 use crate::error::{CliError, Context as _, bail};
 use crate::tool::deployment::rules::adopt;
 use crate::tool::deployment::rules::configuration::Parser;
 use crate::tool::deployment::rules::derive::Overrides;
 use crate::tool::deployment::rules::description::{Description, file};
 use crate::tool::deployment::rules::local::NodeFolder;
+use crate::tool::deployment::rules::newcomers::Newcomers;
 use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::receive::{self, Received};
 use crate::tool::deployment::rules::plan::review::Holder;
 use crate::tool::deployment::rules::plan::risk::{self, Risk};
 use crate::tool::descriptor;
 use crate::tool::progress::progress;
+use crate::tool::words::names;
 use crate::tool::writes::Files;
 
 pub(crate) const DAMAGED: &str = "delete it, so that the nodes' files are imported again";
@@ -47,6 +51,8 @@ pub(crate) struct Deployment {
     /// What each key has signed, by the path of its copy.
     pub(crate) signed: BTreeMap<PathBuf, Statement>,
     pub(crate) overrides: Overrides,
+    /// The decisions that the servers' lists will have.
+    pub(crate) newcomers: Newcomers,
     /// The reasons to refuse the change unless it is forced.
     pub(crate) risks: Vec<Risk>,
     /// The public keys of this folder's operator, once they are verified.
@@ -59,7 +65,14 @@ impl Deployment {
     pub(crate) fn new(files: Files, description: Description, folders: Vec<NodeFolder>) -> Self {
         let (statements, signed, overrides, risks, own_keys, report) = Default::default();
         let (applied, next) = (description.clone(), description);
+        // A successor takes over the decisions of a removed server, which may be the only one here.
+        let servers = folders.iter().filter(|folder| folder.kind == Kind::Server);
+        let has_active = servers.clone().any(NodeFolder::is_active);
+        let deciding = servers.filter(|server| server.is_active() || !has_active);
+        let newcomers =
+            deciding.fold(Newcomers::default(), |all, server| all.join(&server.stored.newcomers()));
         Self {
+            newcomers,
             files,
             applied,
             next,
@@ -217,6 +230,25 @@ impl Deployment {
     fn name_with_folder(&self, peer: PeerId, folder: Option<&NodeFolder>) -> String {
         let described = self.next.node(peer).or_else(|| self.applied.node(peer)).map(|node| &node.name);
         described.or(folder.map(|it| &it.name)).map_or_else(|| peer.short(), Clone::clone)
+    }
+
+    pub(crate) fn names(&self, peers: &[PeerId]) -> String {
+        names(&self.labels(peers))
+    }
+
+    /// What the output calls each peer. Unlike [`Self::names_of`], this uses the private names of members.
+    pub(crate) fn labels(&self, peers: &[PeerId]) -> Vec<String> {
+        // Most steps name no member, and the list can be long.
+        let undescribed = LazyCell::new(|| {
+            let mut names = member_names::all(&self.files).unwrap_or_default();
+            names.extend(self.folders.iter().filter_map(|folder| Some((folder.peer?, folder.name.clone()))));
+            names
+        });
+        let name = |peer: &PeerId| match self.next.node(*peer).or_else(|| self.applied.node(*peer)) {
+            Some(node) => node.name.clone(),
+            None => undescribed.get(peer).map_or_else(|| format!("client {}", peer.short()), Clone::clone),
+        };
+        peers.iter().map(name).collect()
     }
 
     /// Whether the folder belongs to a member who runs no other node.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, INSTANCE, SECRET_FILE, STATE_DIR};
+use zipnet_facts::variable::{ADVERTISE, COMMITTEE_SECRET_FILE, FOUNDER, INSTANCE, SECRET_FILE, STATE_DIR};
 
 use crate::tool::deployment::rules::configuration::Configuration;
 use crate::tool::deployment::rules::local::NodeFolder;
@@ -56,9 +56,6 @@ impl NodeFolder {
 
     /// Makes this the server that starts the log.
     pub(crate) fn start_the_log(&mut self) {
-        let settings = &mut self.next.settings;
-        settings.comment("The first server starts the log without the next line. After the first round,");
-        settings.comment("`zipnet deployment apply --founded` enables it, which prevents a second log.");
-        settings.set_disabled(BOOTSTRAP, "");
+        self.next.settings.set(FOUNDER, "true");
     }
 }

@@ -19,7 +19,7 @@ use crate::tool::writes::{Files, Mode};
 /// The description from which the files in the folder were last derived.
 pub(crate) const APPLIED: &str = ".applied.toml";
 /// Each line is `ID # NAME`.
-pub(super) const MEMBER_NAMES: &str = "member-names";
+pub(crate) const MEMBER_NAMES: &str = "member-names";
 pub(crate) const SETTINGS: &str = "node.env";
 /// This file marks the folder of a removed node. The folder stays until the operator has wiped the node.
 pub(crate) const REMOVED: &str = "REMOVED";

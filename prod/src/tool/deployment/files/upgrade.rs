@@ -1,12 +1,13 @@
 //! Brings a deployment folder from any earlier release to the current version, in memory.
 //!
-//! In version 1, a member's name may end like the file of its request, and a node's metrics have the port of its links. A
-//! missing description needs no upgrade, because it is always imported from the nodes' files.
+//! In version 1, a member's name may end like the file of its request, and a node's metrics have the port of its links. The
+//! first server may lack its bootstrap peers. A missing description needs no upgrade, because it is always imported
+//! from the nodes' files.
 
 use std::path::Path;
 
 use zipnet_facts::formats::DEPLOYMENT_FOLDER;
-use zipnet_facts::variable::{LISTEN, METRICS};
+use zipnet_facts::variable::{BOOTSTRAP, FOUNDER, LISTEN, METRICS};
 
 use super::node_folder::MEMBER_NAMES;
 use crate::error::CliError;
@@ -29,7 +30,12 @@ pub(crate) fn upgrade(files: &mut Files, folders: &mut [NodeFolder]) -> Result<(
     }
 
     for folder in folders.iter_mut().filter(|folder| !folder.is_removed) {
-        move_metrics(&mut folder.next.settings);
+        let settings = &mut folder.next.settings;
+        move_metrics(settings);
+        if settings.get(BOOTSTRAP).is_none() && settings.disabled(BOOTSTRAP).is_some() {
+            settings.enable(BOOTSTRAP);
+            settings.set(FOUNDER, "true");
+        }
     }
     Ok(())
 }

@@ -11,12 +11,14 @@ use zipnet_facts::variable::{
 };
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::{
-    Build, ClientList, Config, PENDING_PREFIX, PeerAddress, READER_PREFIX, content_key, is_path, list_lines,
-    parse_client_list, parse_peer_addresses, parse_peer_line,
+    ACCEPTED_PREFIX, BOT_PREFIX, Build, ClientList, Config, PENDING_PREFIX, PeerAddress, READER_PREFIX,
+    content_key, is_path, list_lines, parse_client_list, parse_marked_clients, parse_peer_addresses,
+    parse_peer_line,
 };
 
 use super::env_file::{EnvFile, line_end};
 use super::error::Error;
+use super::newcomers::Newcomers;
 use super::node::{Kind, list_value};
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -33,8 +35,19 @@ pub(crate) struct ListFile {
     peers: BTreeSet<PeerId>,
     /// Those of `peers` that do not count for the floor.
     pending: BTreeSet<PeerId>,
+    /// What its operator has decided about those.
+    newcomers: Newcomers,
     /// The ids that may only read.
     readers: BTreeSet<PeerId>,
+}
+
+impl ListFile {
+    fn parse(text: &str) -> Result<Self, String> {
+        let ClientList { counted, pending, accepted, readers } = parse_client_list(text)?;
+        let bots = &(&parse_marked_clients(text, BOT_PREFIX)? & &pending) - &accepted;
+        let newcomers = Newcomers { accepted, bots };
+        Ok(Self { text: text.to_owned(), peers: &counted | &pending, pending, newcomers, readers })
+    }
 }
 
 /// A setting in which one kind of node names another.
@@ -96,17 +109,10 @@ impl Parser {
                 parsed.descriptor =
                     Some(cached(&mut self.descriptors, text, Descriptor::parse).map_err(Error::at(failed))?);
             } else {
-                let parse = |text: &str| {
-                    parse_client_list(text).map(|ClientList { counted, pending, readers }| ListFile {
-                        text: text.to_owned(),
-                        peers: &counted | &pending,
-                        pending,
-                        readers,
-                    })
-                };
-                parsed
-                    .files
-                    .insert(variable, cached(&mut self.lists, text, parse).map_err(Error::at(failed))?);
+                parsed.files.insert(
+                    variable,
+                    cached(&mut self.lists, text, ListFile::parse).map_err(Error::at(failed))?,
+                );
             }
         }
         Ok(parsed)
@@ -190,7 +196,11 @@ impl Configuration {
         }
         append_lines(&mut text, peers.difference(&old.peers).map(PeerId::to_string));
         let pending = &old.pending & &peers;
-        self.files.insert(variable, Rc::new(ListFile { text, peers, pending, readers: old.readers.clone() }));
+        let newcomers = old.newcomers.among(&pending);
+        self.files.insert(
+            variable,
+            Rc::new(ListFile { text, peers, pending, newcomers, readers: old.readers.clone() }),
+        );
     }
 
     /// The ids in the client list that may only read.
@@ -232,18 +242,36 @@ impl Configuration {
         list.map(|list| GroupSize::new(list.peers.len(), list.pending.len())).unwrap_or_default()
     }
 
+    pub(crate) fn newcomers(&self) -> Newcomers {
+        self.files.get(ALLOWED_CLIENTS).map(|list| list.newcomers.clone()).unwrap_or_default()
+    }
+
     /// Makes those listed clients pending that are in this set, and no others.
     pub(crate) fn set_pending(&mut self, pending: &BTreeSet<PeerId>) {
-        let Some(list) = self.files.get_mut(ALLOWED_CLIENTS).filter(|list| list.pending != *pending) else {
+        self.mark(pending, &self.newcomers());
+    }
+
+    /// Records these decisions about the pending clients.
+    pub(crate) fn set_newcomers(&mut self, newcomers: &Newcomers) {
+        self.mark(&self.pending(), newcomers);
+    }
+
+    fn mark(&mut self, pending: &BTreeSet<PeerId>, newcomers: &Newcomers) {
+        let Some(list) = self.files.get_mut(ALLOWED_CLIENTS) else { return };
+        let pending = pending & &list.peers;
+        let newcomers = newcomers.among(&pending);
+        if list.pending == pending && list.newcomers == newcomers {
             return;
-        };
+        }
         let mark = |line: &str| match listed(line) {
+            Some((peer, rest)) if newcomers.accepted.contains(&peer) => format!("{ACCEPTED_PREFIX} {rest}"),
+            Some((peer, rest)) if newcomers.bots.contains(&peer) => format!("{BOT_PREFIX} {rest}"),
             Some((peer, rest)) if pending.contains(&peer) => format!("{PENDING_PREFIX} {rest}"),
             Some((_, rest)) => rest.to_owned(),
             None => line.to_owned(),
         };
         let text = list_lines(&list.text).map(mark).collect();
-        *list = Rc::new(ListFile { text, pending: pending & &list.peers, ..ListFile::clone(list) });
+        *list = Rc::new(ListFile { text, pending, newcomers, ..ListFile::clone(list) });
     }
 }
 
@@ -262,8 +290,11 @@ fn append_lines(text: &mut String, lines: impl Iterator<Item = String>) {
 
 /// The peer on a line of a list, and the line without the mark of a pending member.
 fn listed(line: &str) -> Option<(PeerId, &str)> {
-    let rest =
-        line.trim_start_matches(pasted::is_blank).strip_prefix(PENDING_PREFIX).map_or(line, str::trim_start);
+    let unmarked = |prefix| line.trim_start_matches(pasted::is_blank).strip_prefix(prefix);
+    let rest = [PENDING_PREFIX, ACCEPTED_PREFIX, BOT_PREFIX]
+        .into_iter()
+        .find_map(unmarked)
+        .map_or(line, str::trim_start);
     Some((parse_peer_line(rest).ok()??, rest))
 }
 

@@ -148,12 +148,7 @@ impl<'a> Derivation<'a> {
         node.files.clone_from(&wanted.files);
         node.descriptor.clone_from(&wanted.descriptor);
         if matches!(kind, Kind::Server | Kind::Aggregator) {
-            let peers = list_value(&self.bootstrap(peer));
-            if node.settings.disabled(BOOTSTRAP).is_some() {
-                node.settings.set_disabled(BOOTSTRAP, &peers);
-            } else {
-                node.settings.set(BOOTSTRAP, &peers);
-            }
+            node.settings.set(BOOTSTRAP, &list_value(&self.bootstrap(peer)));
         }
         self.record_send_delay(kind, node);
     }
@@ -248,20 +243,14 @@ impl<'a> Derivation<'a> {
 
     /// A server without bootstrap peers would start a second log, so the other servers take the place of a removed one.
     fn update_bootstrap(&self, peer: Option<PeerId>, node: &mut Configuration) {
-        let enabled = node.settings.get(BOOTSTRAP);
-        let Some(Ok(own)) = enabled.or_else(|| node.settings.disabled(BOOTSTRAP)).map(parse_peer_addresses)
-        else {
-            return;
-        };
+        let Some(Ok(own)) = node.settings.get(BOOTSTRAP).map(parse_peer_addresses) else { return };
         let mut peers =
             Vec::from_iter(own.iter().filter(|it| !self.after.is_removed(it.peer)).map(|it| self.moved(it)));
         if peers.len() < own.len() {
             peers.extend(self.bootstrap(peer).into_iter().filter(|other| !ids(&own).contains(&other.peer)));
         }
-        if peers != own && enabled.is_some() {
+        if peers != own {
             node.settings.set(BOOTSTRAP, &list_value(&peers));
-        } else if peers != own {
-            node.settings.set_disabled(BOOTSTRAP, &list_value(&peers));
         }
     }
 

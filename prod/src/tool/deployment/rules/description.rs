@@ -120,6 +120,14 @@ impl Description {
         self.planned.statements().filter(|it| self.descriptor.operators.get(&it.operator) != Some(it))
     }
 
+    /// The servers that have a successor, and that no planned statement names.
+    pub(crate) fn replaced_servers(&self) -> Vec<PeerId> {
+        let pins = self.pins();
+        let successors = self.of_kind(Kind::Server).filter(|server| pins.contains(&server.peer));
+        let replaced = successors.filter_map(|server| server.replaces);
+        replaced.filter(|old| self.kind_of(*old) == Some(Kind::Server) && !pins.contains(old)).collect()
+    }
+
     pub(crate) fn listed(&self) -> u32 {
         u32::try_from(self.members.len()).unwrap_or(u32::MAX)
     }

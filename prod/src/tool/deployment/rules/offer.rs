@@ -15,7 +15,7 @@ const UNKNOWN_REMOVALS_MAX: usize = 10;
 pub(crate) const NOT_LINKED: &str = "it is down or unreachable, or has not run apply since its upgrade";
 
 /// `None` only if the node has said over its present link that it has the same description.
-pub(crate) fn difference(own: &Description, name: &str, offer: &Offer, is_current: bool) -> Option<String> {
+pub(crate) fn difference(own: &Description, offer: &Offer, is_current: bool) -> Option<String> {
     let Comparison { is_ahead, is_behind } = match &offer.description {
         None => own.revision().compare_peer(offer.revision),
         Some(text) => match examine(own, text) {
@@ -26,7 +26,7 @@ pub(crate) fn difference(own: &Description, name: &str, offer: &Offer, is_curren
 
     let mut parts = Vec::new();
     if is_ahead && offer.description.is_some() {
-        parts.push(format!("offers a change that this folder lacks: see apply --from {name}"));
+        parts.push("offers a change that this folder lacks: run zipnet deployment apply".to_owned());
     } else if is_ahead {
         parts.push(format!(
             "says that it has a change that this folder lacks. If no server offers it, ask its operator for {}",

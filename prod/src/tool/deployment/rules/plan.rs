@@ -140,13 +140,6 @@ impl Plan {
                 ));
             }
         }
-        let returning = after.readmitted_since(before);
-        if !returning.is_empty() {
-            self.notes.push(format!(
-                "a machine that has dropped {} admits it again only with install --force",
-                short_ids(&returning)
-            ));
-        }
     }
 
     fn compare_floors(&mut self, before: &Description, after: &Description) {

@@ -4,7 +4,7 @@ use core::time::Duration;
 
 use litemap::LiteMap;
 use zipnet_core::committee::Abandonment;
-use zipnet_core::machine::{self};
+use zipnet_core::machine;
 use zipnet_core::server::{Config, Input};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;

@@ -10,7 +10,7 @@ use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_engine::site::{Foreseen, Judged, Later, Queries};
 
 use super::beside;
-use crate::live::admin::{self};
+use crate::live::admin;
 use crate::live::machines::Machines;
 
 impl Queries for Machines<'_> {

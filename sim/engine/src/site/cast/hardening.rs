@@ -71,6 +71,8 @@ pub(super) struct Hardening {
     server_lists: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// The clients in `lists` that are pending.
     pending: LiteMap<NodeId, BTreeSet<PeerId>>,
+    /// Those of them that are accepted.
+    accepted: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// Whether the allow-lists have no spare identities.
     exact_lists: bool,
     /// The aggregators in an operator's later statements, if they are not the founders.
@@ -230,7 +232,8 @@ impl Cast {
     pub fn client_list(&self, node: NodeId) -> Option<ClientList> {
         let pending = self.pending_clients(node);
         let counted = &self.allow_list(node, Role::Client)? - &pending;
-        Some(ClientList { counted, pending, readers: self.listed_readers(node) })
+        let accepted = self.accepted_clients(node);
+        Some(ClientList { counted, pending, accepted, readers: self.listed_readers(node) })
     }
 
     /// Whether a deployment serves only listed ids. One with an archive cannot, and neither can release 0.1.4.
@@ -535,14 +538,31 @@ impl Cast {
         node: NodeId,
         clients: &[NodeId],
         pending: &[NodeId],
+        accepted: &[NodeId],
     ) -> ClientList {
-        let [clients, pending] = [clients, pending]
+        let [clients, pending, accepted] = [clients, pending, accepted]
             .map(|nodes| BTreeSet::from_iter(nodes.iter().map(|client| self.peer(*client))));
-        let list = ClientList { counted: &clients - &pending, pending, readers: self.listed_readers(node) };
+        let pending = &pending | &accepted;
+        let list = ClientList {
+            counted: &clients - &pending,
+            pending,
+            accepted,
+            readers: self.listed_readers(node),
+        };
         let hardening = self.hardening.as_mut().expect("only then is there a list");
         hardening.lists.insert(node, list.admitted());
         hardening.pending.insert(node, list.pending.clone());
+        hardening.accepted.insert(node, list.accepted.clone());
         list
+    }
+
+    /// The pending clients on a node's allow-list that a server counts once they take part.
+    pub(crate) fn accepted_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
+        self.hardening
+            .as_ref()
+            .and_then(|hardening| hardening.accepted.get(&node))
+            .cloned()
+            .unwrap_or_default()
     }
 
     /// The pending clients on a node's allow-list.

@@ -73,6 +73,7 @@ fn of_role(config: &Config) -> Vec<(&'static str, String)> {
             (var::ROUND_DEADLINE, time(part.round_deadline)),
             (var::FIRST_VOTERS, part.first_voters.to_string()),
             (var::NEW_LOG, part.new_log.to_string()),
+            (var::FOUNDER, part.is_founder.to_string()),
         ],
         Part::Aggregator(part) => vec![
             (var::STRANGERS_MAX, config.strangers_max.to_string()),

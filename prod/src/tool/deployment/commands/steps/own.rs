@@ -38,8 +38,8 @@ impl Own<'_> {
             }
             if !own.is_empty() && matches!(step, Step::Publish(_) | Step::Sign(_)) {
                 has_published = true;
-                // The command passes the description on, but knows nothing of a new fingerprint.
-                share.retain(|_| self.steps.contains(&Step::Announce));
+                // Signing is a further change, which the command passes on. It knows nothing of a new fingerprint.
+                share.retain(|_| matches!(step, Step::Publish(_)) || self.steps.contains(&Step::Announce));
             }
             all.extend(own);
             if others.is_some() || matches!(step, Step::StopAll | Step::Approve(_)) {
@@ -129,7 +129,7 @@ impl Own<'_> {
                     )
                 };
                 let text = format!("Publish your statement.{why} Then follow the steps that this prints:");
-                (text, format!("zipnet deployment publish .{flag}{}", deployment.install_flag()))
+                (text, format!("zipnet deployment publish .{flag}"))
             })),
             Step::DeclareDead(server) => on_servers(
                 format!(
@@ -146,13 +146,12 @@ impl Own<'_> {
             ),
             Step::Remove(peer) => {
                 let operator = deployment.next.node(*peer).and_then(|node| node.operator);
-                common(
-                    self.is_author()
-                        || deployment.folder(*peer).is_some()
-                        || operator.is_some_and(|key| deployment.acts_for(key)),
-                )
+                let is_own = self.is_author() || operator.is_some_and(|key| deployment.acts_for(key));
+                // Every other folder removes a replaced server by itself.
+                let is_automatic = deployment.next.replaced_servers().contains(peer);
+                common(deployment.folder(*peer).is_some() || is_own && !is_automatic)
             }
-            Step::Count(_) => common(servers().next().is_some()),
+            Step::Count(_) => common(true),
             Step::Announce => common(self.is_author() || servers().next().is_some()),
         }
     }

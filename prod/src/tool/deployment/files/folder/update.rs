@@ -43,6 +43,7 @@ const ATTRIBUTES: &[&str] = &[
 impl Deployment {
     /// Derives the nodes' files in memory, records the changes and risks, and returns the steps.
     pub(crate) fn plan(&mut self) -> Result<Vec<Step>, CliError> {
+        self.count_if_too_few();
         self.next.settle(&self.applied)?;
         self.keep_former_descriptor();
         self.store_statements();
@@ -134,6 +135,7 @@ impl Deployment {
                 report.changed(name, "new".to_owned());
             } else {
                 derivation.update(*kind, *peer, &mut node).context(name)?;
+                node.set_newcomers(&self.newcomers);
                 if folder.stored != node {
                     difference = Difference::new(*kind, &folder.stored, &node);
                     describe(folder, &node, &difference, report);
@@ -192,7 +194,7 @@ impl Deployment {
         for folder in self.folders.iter().filter(|it| it.is_in_use()) {
             folder.save(&mut self.files, &descriptor, &change)?;
         }
-        self.save_offers();
+        self.save_offers()?;
         self.files.commit(|| statements::record_signed(&self.signed))
     }
 

@@ -40,6 +40,10 @@ impl Service {
         self.installed.is_some()
     }
 
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
     pub(crate) fn unit(&self) -> String {
         format!("zipnet-{}@{}", self.kind.unit(), self.name)
     }

@@ -42,7 +42,7 @@ struct File {
     nodes: Vec<NodeEntry>,
     /// The peer ids of the clients that may take part.
     members: Vec<Id>,
-    /// The members that do not count for the floor of this folder's servers yet. See `zipnet deployment count`.
+    /// The members that do not count for the floor of this folder's servers yet.
     #[serde(default)]
     pending: Vec<Id>,
     /// The nodes and members that were removed. An id whose `changes` is odd is removed, even if `nodes` or

@@ -20,7 +20,16 @@ impl Description {
     }
 
     pub(crate) fn revision(&self) -> Revision {
-        Revision { changes: self.changes(), digest: self.shared_digest() }
+        let finished = self.finished();
+        Revision { changes: finished.changes(), digest: finished.shared_digest() }
+    }
+
+    /// What it becomes once its statements are published. Each folder follows that by itself, so it is no further change.
+    fn finished(&self) -> Self {
+        let mut finished = self.clone();
+        finished.descriptor.operators = self.planned.clone();
+        self.replaced_servers().into_iter().for_each(|server| finished.remove(server, ""));
+        finished
     }
 
     /// Unlike a comparison of revisions, this also finds that each copy lacks a change of the other.
@@ -32,7 +41,7 @@ impl Description {
         let mut merged = self.clone();
         merged.merge(other, &other.older_settings(self))?;
         merged.follow_statements()?;
-        Ok(merged.shared_digest() != self.shared_digest())
+        Ok(merged.revision().digest != self.revision().digest)
     }
 
     /// A removal counts twice, because its entry no longer does.

@@ -110,7 +110,7 @@ impl Installed {
             .iter()
             .any(|setting| Policy::of(&setting.variable).reload == Reload::ContentOrValue)
         {
-            difference.effect = Effect::Restart;
+            difference.needs(Effect::Restart);
         }
         let mut risks = Vec::new();
         if self.node != Configuration::default() {

@@ -34,7 +34,7 @@ pub(crate) enum Step {
     Sign(PeerId),
     /// Report on every server that this one is dead, because its operator is gone.
     DeclareDead(PeerId),
-    /// Make these pending members count once they take part, which has steps of its own.
+    /// Decide whether these pending members count once they take part.
     Count(Vec<PeerId>),
     /// Publish this operator's newest statement.
     Publish(PeerId),

@@ -70,6 +70,13 @@ fn nodes(before: &Description, after: &Description) -> Vec<String> {
         lines.push(format!("adds {} at {address}{operator}{replaced}: {}", node.name, node.peer));
     }
 
+    for old in after.replaced_servers().into_iter().filter(|old| !before.replaced_servers().contains(old)) {
+        lines.push(format!(
+            "removes {} without asking again, once that statement is published and the server has left",
+            after.name(old)
+        ));
+    }
+
     for node in before.nodes.iter().filter(|node| node.address.is_none()) {
         if let Some(address) = after.node(node.peer).and_then(|it| it.address.as_ref()) {
             lines.push(format!("gives {} the address {address}", node.name));

@@ -101,7 +101,7 @@ impl fmt::Display for Cause {
             }
             Self::Admission => {
                 "Rounds pause until all operators have applied this and the new members run, unless enough others are \
-                 online. To avoid that, add members with --pending."
+                 online."
             }
             Self::Counting => "Rounds pause while these members do not take part, unless enough others are online.",
             Self::Removal => {

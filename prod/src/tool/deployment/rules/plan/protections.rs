@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{Policy, Reload};
+use zipnet_facts::variable::{MAX_ABSENT, Policy, Reload};
 use zipnet_link::config::READER_PREFIX;
 use zipnet_link::config::descriptor::Descriptor;
 
@@ -29,10 +29,12 @@ pub(crate) struct Difference {
     pub(crate) lists: Vec<Listed>,
     /// The pending members that come to count.
     pub(crate) counted: BTreeSet<PeerId>,
-    /// The counted members that become pending.
+    /// The members that were counted or accepted, and become less.
     pub(crate) uncounted: BTreeSet<PeerId>,
     pub(crate) descriptor_risks: Vec<Risk>,
     pub(crate) effect: Effect,
+    /// The effect on a running server that has been told its new `ZIPNET_MAX_ABSENT`.
+    pub(crate) effect_once_told: Effect,
 }
 
 pub(crate) struct Changed {
@@ -61,7 +63,12 @@ impl Difference {
                     Reload::NextStart => true,
                     Reload::ContentOrValue => is_inline(before) && is_inline(after),
                 };
-                this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
+                if variable == MAX_ABSENT && old.and(new).is_some() {
+                    this.needs(Effect::Reload);
+                    this.effect = Effect::Restart;
+                } else {
+                    this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
+                }
                 let weakens = weakens(kind, variable, old, new, after.size());
                 let [old, new] = [old, new].map(|it| it.map(str::to_owned));
                 this.settings.push(Changed { variable: variable.to_owned(), old, new, weakens });
@@ -89,10 +96,11 @@ impl Difference {
                 dropped: &old - &new,
             });
         }
-        if before.pending() != after.pending() {
+        if before.pending() != after.pending() || before.newcomers() != after.newcomers() {
             this.needs(Effect::Reload);
             this.counted = &before.pending() & &after.counted();
-            this.uncounted = &before.counted() & &after.pending();
+            let unaccepted = &before.newcomers().accepted - &after.newcomers().accepted;
+            this.uncounted = &(&before.counted() | &unaccepted) & &after.pending();
         }
         if let Some((old, new)) =
             before.descriptor.as_ref().zip(after.descriptor.as_ref()).filter(|(old, new)| old != new)
@@ -103,8 +111,9 @@ impl Difference {
         this
     }
 
-    fn needs(&mut self, effect: Effect) {
+    pub(super) fn needs(&mut self, effect: Effect) {
         self.effect = self.effect.max(effect);
+        self.effect_once_told = self.effect_once_told.max(effect);
     }
 }
 

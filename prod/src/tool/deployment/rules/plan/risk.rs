@@ -7,6 +7,8 @@ use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_facts::variable::{ALLOWED_CLIENTS, MANIFEST, MAX_ABSENT};
 use zipnet_transport::http::redacted;
 
+use zipnet_link::config::descriptor::ClientSettings;
+
 use super::agreement::Change;
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
@@ -32,7 +34,7 @@ pub(crate) enum Risk {
     #[error("this stops all rounds: the floor is {floor}, but there are only {count} {}s", .kind.name())]
     FloorTooHigh { kind: Kind, count: usize, floor: usize },
     #[error(
-        "this stops all rounds: {floor} members must count, and only {count} would. Run zipnet deployment count first"
+        "this stops all rounds: {floor} members must count, and only {count} would. Name others to zipnet deployment count first"
     )]
     TooFewCounted { count: usize, floor: usize },
     #[error(
@@ -149,14 +151,45 @@ impl NodeRisk {
 }
 
 impl Risk {
-    /// Whether it adds nothing to a known risk. A thousand clients may have the same one.
-    pub(super) fn repeats(&self, known: &Self) -> bool {
+    /// Whether it adds nothing to a known risk. A thousand clients may have the same one, and so may an installation.
+    pub(crate) fn repeats(&self, known: &Self) -> bool {
+        if let Some(setting) = self.setting() {
+            return known.setting() == Some(setting);
+        }
         match (self, known) {
             (Self::Node { risk, .. }, Self::Node { risk: other, .. }) => risk == other,
-            (Self::Node { risk: NodeRisk::List(cause) | NodeRisk::Descriptor(_, cause), .. }, _) => {
-                **cause == *known
+            (Self::Node { risk: NodeRisk::List(cause) | NodeRisk::Descriptor(_, cause), .. }, other)
+            | (other, Self::Node { risk: NodeRisk::List(cause) | NodeRisk::Descriptor(_, cause), .. }) => {
+                **cause == *other
             }
             _ => self == known,
+        }
+    }
+
+    /// The key of a setting that gets weaker, with its old and new value.
+    fn setting(&self) -> Option<(String, &str, &str)> {
+        match self {
+            Self::WeakerSetting { key, old, new } => Some((key.clone(), old, new)),
+            Self::Node { risk: NodeRisk::WeakerSetting { variable, old, new }, .. }
+            | Self::ChangedSetting { variable, old, new, .. } => {
+                Some((ClientSettings::key(variable), old, new))
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether an operator's answer can accept it. A fingerprint must be compared instead.
+    pub(crate) fn takes_an_answer(&self) -> bool {
+        *self != Self::Unconfirmed(Change::Fingerprint)
+    }
+
+    /// Whether a machine finds only what the operator has agreed to in the change of its folder.
+    pub(crate) fn is_agreed(&self, agreed: &[Self], [before, after]: [&Description; 2]) -> bool {
+        match self {
+            Self::DroppedBefore(_, peers) => {
+                peers.is_subset(&BTreeSet::from_iter(after.readmitted_since(before)))
+            }
+            _ => agreed.iter().any(|known| self.repeats(known)),
         }
     }
 }

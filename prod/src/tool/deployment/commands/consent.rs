@@ -1,0 +1,65 @@
+//! The questions that an operator answers before a change is saved or installed.
+
+use std::io::{self, BufRead as _, IsTerminal as _};
+
+use zipnet_core::types::id::PeerId;
+use zipnet_process::terminal;
+
+use crate::error::{CliError, Context as _, bail};
+use crate::tool::deployment::files::folder::Deployment;
+use crate::tool::deployment::rules::plan::risk::Risk;
+use crate::tool::words::fill;
+
+/// Whether a person is there to answer.
+pub(super) fn can_ask() -> bool {
+    io::stdin().is_terminal()
+}
+
+/// Repeats the question until the answer is clear.
+pub(super) fn ask(context: &str, question: &str) -> Result<bool, CliError> {
+    terminal::to_stdout(&format!("\n{context}\n\n"));
+    loop {
+        terminal::to_stdout(&format!("{question} Type yes or no:\n"));
+        let mut answer = String::new();
+        if io::stdin().lock().read_line(&mut answer).context("failed to read the answer")? == 0 {
+            bail!("nothing was changed, because there was no answer. In a script, pass --yes");
+        }
+        match answer.trim().to_lowercase().as_str() {
+            "y" | "yes" => return Ok(true),
+            "n" | "no" => return Ok(false),
+            _ => {}
+        }
+    }
+}
+
+/// Asks about each risk on its own, until one is declined.
+pub(super) fn accepts_all(risks: &[Risk]) -> Result<bool, CliError> {
+    for risk in risks {
+        if !ask(&fill(&risk.to_string(), "warning: ", ""), "Is this intended?")? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Asks whether the undecided members are to count: all together and, if not, one by one.
+pub(super) fn decide_newcomers(deployment: &mut Deployment) -> Result<(), CliError> {
+    let undecided = deployment.undecided();
+    let accepts_all = undecided.len() > 1 && counts(deployment, &undecided)?;
+    for member in undecided {
+        let is_accepted = accepts_all || counts(deployment, &[member])?;
+        deployment.newcomers.decide(member, is_accepted);
+    }
+    Ok(())
+}
+
+fn counts(deployment: &Deployment, members: &[PeerId]) -> Result<bool, CliError> {
+    let rows = deployment.labels(members).into_iter().zip(members);
+    let rows = String::from_iter(rows.map(|(name, member)| format!("  {name}\n    {member}\n")));
+    let advice = format!(
+        "A message hides only among honest members, so accept only an id that its owner has told you. Once they take \
+         part, {}. Otherwise they take part without counting, as a bot should.",
+        deployment.outlook(members)
+    );
+    ask(&format!("New members:\n{rows}{}", fill(&advice, "", "")), "Count them for your floor?")
+}

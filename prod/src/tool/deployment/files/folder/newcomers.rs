@@ -1,0 +1,57 @@
+//! Keeps the operator's decisions about pending members in the lists of its servers.
+
+use std::collections::BTreeSet;
+
+use zipnet_core::types::id::PeerId;
+
+use super::Deployment;
+use crate::tool::deployment::rules::node::Kind;
+
+impl Deployment {
+    pub(crate) fn has_server(&self) -> bool {
+        self.folders.iter().any(|folder| folder.kind == Kind::Server && !folder.is_removed)
+    }
+
+    /// The pending members about which this folder's operator has yet to decide.
+    pub(crate) fn undecided(&self) -> Vec<PeerId> {
+        if !self.has_server() {
+            return Vec::new();
+        }
+        self.next.pending.iter().copied().filter(|member| !self.newcomers.is_decided(member)).collect()
+    }
+
+    /// What it means for the floor if these members count, besides the accepted ones.
+    pub(crate) fn outlook(&self, members: &[PeerId]) -> String {
+        let mut later = self.next.clone();
+        later.pending.retain(|member| !self.newcomers.accepted.contains(member) && !members.contains(member));
+        let counted = later.size().counted;
+        format!("{counted} members count, of whom {} may be absent", counted.saturating_sub(later.floor()))
+    }
+
+    /// Without rounds, no server could see the accepted members take part.
+    pub(super) fn count_if_too_few(&mut self) {
+        if self.next.size().counted < self.next.floor() {
+            self.next.pending.retain(|member| !self.newcomers.accepted.contains(member));
+        }
+    }
+
+    /// Writes the decisions into the servers' lists, and reports the new ones. Call it after planning.
+    pub(crate) fn record_newcomers(&mut self) {
+        let mut accepted = BTreeSet::new();
+        let mut bots = BTreeSet::new();
+        for server in self.folders.iter_mut().filter(|it| it.kind == Kind::Server && !it.is_removed) {
+            server.next.set_newcomers(&self.newcomers);
+            let [old, new] = [&server.stored, &server.next].map(|it| it.newcomers());
+            accepted.extend(&new.accepted - &old.accepted);
+            bots.extend(&new.bots - &old.bots);
+        }
+        if !accepted.is_empty() {
+            let (names, outlook) = (self.names(&Vec::from_iter(accepted)), self.outlook(&[]));
+            self.report.changed("your floor", format!("accepts {names}. Once they take part, {outlook}"));
+        }
+        if !bots.is_empty() {
+            self.report
+                .changed("your floor", format!("leaves out {} for good", self.names(&Vec::from_iter(bots))));
+        }
+    }
+}
