@@ -140,8 +140,8 @@ class Commands(unittest.IsolatedAsyncioTestCase):
         layout = Layout("client1", Path("/h"), Path("/b"), Network("127.1.0"))
         host, communicate = Host(layout, Systemd(layout, Path("/j"), {}), ""), asyncio.subprocess.Process.communicate
 
-        async def cancel_at_the_end(shell: asyncio.subprocess.Process, answer: bytes) -> tuple[bytes, bytes]:
-            printed = await communicate(shell, answer)
+        async def cancel_at_the_end(shell: asyncio.subprocess.Process) -> tuple[bytes, bytes]:
+            printed = await communicate(shell)
             task.cancel()
             return printed
 

@@ -42,6 +42,7 @@ const FIXTURES: &[(Format<'_>, u32, &str)] = &[
     (formats::CONVERSATION, 2, "prod/tests/fixtures/conversation-2"),
     (formats::CONVERSATION, 2, "prod/tests/fixtures/conversation-2-open-gap"),
     (formats::OFFER, 1, "prod/tests/fixtures/offer-1.toml"),
+    (formats::OFFER, 2, "prod/tests/fixtures/offer-2.toml"),
     (formats::DEPLOYMENT, 1, "prod/tests/fixtures/deployment-1"),
     (formats::DEPLOYMENT, 2, "prod/tests/fixtures/deployment-2"),
     (formats::DEPLOYMENT, 3, "prod/tests/fixtures/deployment-3"),

@@ -70,7 +70,8 @@ fn a_founder_starts_a_log_only_once_every_other_server_has_shown_that_it_has_non
         )
     };
     has(&output(&procedure(THREE, &[&stop, &start("'server-2'")]), 2, 6), "timed out");
-    output(&procedure(THREE, &[&stop, &start("['server-2', 'server-3']"), ROUNDS]), 4, 0);
+    let tables = format!("{THREE}\n[end]\nleaves = ['lost-log']");
+    output(&procedure(&tables, &[&stop, &start("['server-2', 'server-3']"), ROUNDS]), 4, 0);
 }
 
 #[test]

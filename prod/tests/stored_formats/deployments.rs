@@ -49,8 +49,9 @@ fn a_description_and_a_request_of_format_1_are_read_whole() {
     output("zipnet", &["deployment", "add", &path, "client", "--request", &fixture(request)]);
     let entry = format!("  \"{}\",\n", text(request).lines().last().unwrap());
     let written = fs::read_to_string(folder.path().join("deployment.toml")).unwrap();
-    let (before, after) = written.split_once(&entry).unwrap();
-    assert_eq!([before, after].concat(), text("deployment-1/deployment.toml"));
+    let [before, between, after] = Vec::from_iter(written.split(&entry))[..] else { panic!("{written}") };
+    let without = [before, between, after].concat().replace("\npending = [\n]\n", "");
+    assert_eq!(without, text("deployment-1/deployment.toml").replace("schema = 1", "schema = 2"));
     let schema = json(&output("zipnet", &["deployment", "schema"]));
     for key in schema["required"].as_array().unwrap().iter().map(|key| key.as_str().unwrap()) {
         assert!(written.contains(&format!("\n{key} = ")) || written.contains(&format!("[{key}]")), "{key}");
@@ -62,6 +63,15 @@ fn an_offer_of_format_1_is_read_whole() {
     let offer = zipnet_link::connection::offer::Offer::parse(&text("offer-1.toml")).unwrap();
     assert_eq!(offer.text(), text("offer-1.toml"));
     assert_eq!(offer.description, Some(text("deployment-2/deployment.toml")));
+}
+
+#[test]
+fn an_offer_of_format_2_is_read_whole() {
+    let offer = zipnet_link::connection::offer::Offer::parse(&text("offer-2.toml")).unwrap();
+    assert_eq!(offer.text(), text("offer-2.toml"));
+    assert!(offer.description.as_ref().unwrap().starts_with(&text("deployment-2/deployment.toml")));
+    assert_eq!(Vec::from_iter(offer.names().members.into_values()), ["Zoë Adler"]);
+    assert_eq!(offer.names().bots.len(), 1);
 }
 
 #[test]

@@ -42,7 +42,8 @@ fn the_upgrade_only_moves_the_metrics() {
     for (owner, node) in [("alice", "server"), ("bob", "server-id-b2dddc7600"), ("carol", "server")] {
         let file = format!("{owner}/{node}/node.env");
         folders.zipnet(&format!("deployment check {owner}")).assert_code(1).assert_stdout("ZIPNET_METRICS");
-        folders.zipnet(&format!("deployment apply {owner}")).assert_code(0);
+        let applied = folders.zipnet(&format!("deployment apply {owner}"));
+        assert_eq!(applied.assert_code(0).stdout.contains("Installing"), owner == "alice");
 
         let before = stored(&file);
         let metrics = before.lines().find(|line| line.starts_with("ZIPNET_METRICS=")).unwrap();
@@ -52,7 +53,11 @@ fn the_upgrade_only_moves_the_metrics() {
     let checked = folders.zipnet("deployment check bob");
     checked.assert_code(1).assert_stdout("No file changes").assert_stdout("Anybody can read this instance");
 
-    folders.zipnet("deployment install alice/server").assert_code(0).assert_stdout("ZIPNET_METRICS");
+    let installed = folders.read("machine/etc/zipnet/acme.env");
+    assert!(
+        installed.lines().any(|line| line.starts_with("ZIPNET_METRICS=") && line.contains(":14")),
+        "{installed}"
+    );
 }
 
 /// Operators of two releases would otherwise wait for each other, although they have applied the same change.
@@ -61,9 +66,14 @@ fn a_merge_leads_to_the_revision_that_the_release_offers() {
     let folders = Folders::unpack(STORED);
     folders.zipnet("deployment apply carol alice/deployment.toml").assert_code(0);
 
-    for file in ["deployment.toml", "descriptor.json", "server/offer.toml", "server/allowed-clients"] {
+    for file in ["deployment.toml", "descriptor.json", "server/allowed-clients"] {
         assert_eq!(folders.read(&format!("carol/{file}")), stored(&format!("alice/{file}")), "{file}");
     }
+    let revision = |text: String| Offer::parse(&text).unwrap().revision;
+    assert_eq!(
+        revision(folders.read("carol/server/offer.toml")),
+        revision(stored("alice/server/offer.toml"))
+    );
 }
 
 #[test]

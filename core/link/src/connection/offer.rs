@@ -115,14 +115,18 @@ impl Offer {
     /// The names that follow the description.
     #[must_use]
     pub fn names(&self) -> Names {
-        let parts = self.description.as_ref().and_then(|text| text.split_once(names::HEADING));
-        parts.map(|(_, lines)| Names::parse(lines)).unwrap_or_default()
+        Names::parse(self.parts().1)
     }
 
     /// What an aggregator gets.
     pub(crate) fn without_names(&self) -> Self {
+        Self::new(self.revision, self.parts().0)
+    }
+
+    /// The description and the names. A signed address in the description may quote their heading, but begins no line.
+    fn parts(&self) -> (&str, &str) {
         let text = self.description.as_deref().unwrap_or_default();
-        Self::new(self.revision, text.split_once(names::HEADING).map_or(text, |(description, _)| description))
+        text.split_at(text.find(&format!("\n{}", names::HEADING)).map_or(text.len(), |end| end + 1))
     }
 
     /// Formats the file.
@@ -130,7 +134,7 @@ impl Offer {
     pub fn text(&self) -> String {
         let Revision { changes, digest } = self.revision;
         let text = self.description.as_deref().unwrap_or_default();
-        let heading = if text.contains(names::HEADING) { HEADING } else { PLAIN_HEADING };
+        let heading = if self.parts().1.is_empty() { PLAIN_HEADING } else { HEADING };
         format!("{heading} {changes} {digest}\n{text}")
     }
 
@@ -217,6 +221,8 @@ mod tests {
             assert_eq!(offer.names(), names);
             assert!(!offer.without_names().text().contains("Ann"));
         }
+        let quoting = Offer::new(plain.revision, &format!("address = '{}'\n", names::HEADING));
+        assert_eq!(quoting.clone().with_names(&names).without_names(), quoting);
         let longest = Offer::new(plain.revision, &"x".repeat(DESCRIPTION_LEN_MAX));
         assert_eq!(longest.clone().with_names(&names), longest);
     }

@@ -829,7 +829,7 @@ fn data_for_scripts_is_stable() {
     assert_eq!(json["open_round"], serde_json::Value::Null);
     assert_eq!(json["parameters"]["num_slots"], 64);
     let names: Vec<_> = json.as_object().unwrap().keys().map(String::as_str).collect();
-    assert_eq!(names.len(), 36, "{names:?}");
+    assert_eq!(names.len(), 37, "{names:?}");
     let cause = serde_json::to_value(Diagnostic::of(&Cause::Election { far: Vec::new() })).unwrap();
     assert_eq!((&cause["name"], &cause["peers"]), (&"election".into(), &serde_json::json!([])));
 }

@@ -7,8 +7,17 @@ use super::{ADDRESSES, Folder};
 use crate::support::SAVINGS;
 
 /// The settings that name a node itself or other nodes.
-const OWN: [&str; 8] =
-    ["LISTEN", "ADVERTISE", "METRICS", "BOOTSTRAP", "ALLOWED_SERVERS", "AGGREGATOR", "RELAYS", "RELAY_OF"];
+const OWN: [&str; 9] = [
+    "LISTEN",
+    "ADVERTISE",
+    "METRICS",
+    "BOOTSTRAP",
+    "FOUNDER",
+    "ALLOWED_SERVERS",
+    "AGGREGATOR",
+    "RELAYS",
+    "RELAY_OF",
+];
 
 fn protections(folder: &Folder, node: &str) -> Vec<(String, String)> {
     folder.settings(node).into_iter().filter(|(name, _)| !OWN.contains(&name.as_str())).collect()
@@ -137,7 +146,7 @@ fn a_change_that_weakens_or_stops_the_instance_is_refused_unless_it_is_forced() 
         ("set ./ --min-participants 4", "there are only 3 clients"),
         ("set ./ --min-operators 2", "operator floor: 3 -> 2"),
         ("set ./ --min-servers 4", "the statements name only 3"),
-        ("set ./ --key-lifetime 24h", "weakens server-1: ZIPNET_KEY_LIFETIME"),
+        ("set ./ --key-lifetime 24h", "weakens the instance: key_lifetime"),
     ] {
         folder.refuses(&format!("deployment {change}"), cause);
         Folder::copy_of(&folder.path).ok(&format!("deployment {change} --force")).assert_stderr(cause);
@@ -193,19 +202,19 @@ fn the_higher_of_the_two_floors_applies() {
 
     let folder = Folder::init(&format!("{ADDRESSES} --clients 4"));
     let printed = |change| folder.ok(change).stdout.replace("\n    ", " ");
-    assert!(!printed("deployment add ./ client").contains("stall"));
+    assert!(!printed("deployment add ./ client").contains(" stall"));
     assert!(
         printed("deployment count ./ client-5").contains("if more than 1 of the 5 listed clients are absent")
     );
     assert!(printed("deployment remove ./ client-1").contains("unless all 4 listed clients take part"));
-    folder.refuses("deployment set ./ --max-absent 1", "weakens server-1: ZIPNET_MAX_ABSENT: 20% -> 1");
-    folder.refuses("deployment set ./ --max-absent 21%", "ZIPNET_MAX_ABSENT: 20% -> 21%");
+    folder.refuses("deployment set ./ --max-absent 1", "weakens the instance: max_absent: 20% -> 1");
+    folder.refuses("deployment set ./ --max-absent 21%", "max_absent: 20% -> 21%");
     let unwrapped = |text: String| Vec::from_iter(text.split_whitespace()).join(" ");
     let lowered = unwrapped(printed("deployment set ./ --max-absent 1 --force --dry-run"));
     assert!(lowered.contains("use `zipnet wait leader` instead"), "{lowered}");
     let shortened = unwrapped(printed("deployment remove ./ client-2 --dry-run"));
     assert!(shortened.contains("hides among 3 clients instead of 4"), "{shortened}");
-    folder.refuses("deployment set ./ --send-delay 0", "ZIPNET_SEND_DELAY: 1 -> 0");
+    folder.refuses("deployment set ./ --send-delay 0", "send_delay: 1 -> 0");
     folder.ok("deployment set ./ --max-absent 0 --send-delay 5");
     assert_eq!(folder.settings("server-3")["MAX_ABSENT"], "0");
     assert_eq!(folder.settings("client-5")["SEND_DELAY"], "5");

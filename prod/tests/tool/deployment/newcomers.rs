@@ -53,9 +53,9 @@ fn a_newcomer_counts_where_it_is_accepted_once_it_takes_part_and_no_lost_disk_un
     world.must(0, "add o0 client --request feed.request --bot");
     assert!(world.must(0, "apply o1").contains("This offer is not taken"));
     assert!(!world.read("o1/deployment.toml").contains(&dana));
-    let shown = world.answer("apply o1", "yes yes");
+    let shown = world.answer("apply o1", "yes yes yes");
     assert!(shown.contains(&format!("New members: dana {dana} A message")), "{shown}");
-    world.answer("apply o2", "yes no");
+    world.answer("apply o2", "yes yes no");
     assert!(!world.answer("apply g", "yes").contains("dana"));
 
     // The first server restarts before the newcomer has come.
@@ -101,8 +101,9 @@ fn offers_are_declined_singly_and_judged_together() {
     world.must(0, "remove o0 m0 m1");
     world.must(0, "remove o1 m2");
     world.until_says("check g", "server-1, server-2: offers a change");
-    let listed = || world.list("g/aggregator", "ALLOWED_CLIENTS");
+    let listed = || &world.list("g/aggregator", "ALLOWED_CLIENTS") - &world.ids("g/aggregator");
 
+    assert!(world.answer("apply g", "no no").contains("lacks a change that another server offers"));
     assert!(world.answer("apply g", "yes no").contains("removes 3 clients at once"));
     assert_eq!(listed(), world.ids("m2/client m3/client m4/client m5/client"));
 

@@ -87,6 +87,12 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
     for part in ["offered by server-1", &world.id("o0/server"), &removed, "pass --yes"] {
         assert!(shown.contains(part), "`{part}` is not in: {shown}");
     }
+    assert!(
+        world
+            .attempt(0, "apply o1 --from server-1 --yes")
+            .unwrap_err()
+            .contains("lowers your server's floor")
+    );
     assert!(!world.succeeds_with("apply o1 --from server-1", "no\n"));
     assert_eq!(world.read("o1/deployment.toml"), before);
     assert!(world.succeeds_with("apply o1 --from server-1", "yes\n"));

@@ -101,6 +101,33 @@ fn a_pending_client_takes_part_but_never_fills_in() {
     }
 }
 
+#[test]
+fn a_pending_client_is_active_after_three_confirmed_rounds_in_a_row() {
+    let mut play = Play::at(Step::Enrolled);
+    let [one, two, newcomer] = [0, 1, 2].map(|client| play.cast.client(client));
+    play.server.list_clients(Arc::new([one, two].into()), &[newcomer].into());
+    let (with, without) = (&[0, 1, 2][..], &[0, 1][..]);
+
+    for (participants, is_active) in
+        [(with, false), (with, false), (without, false), (with, false), (with, false), (with, true)]
+    {
+        play.open_next();
+        play.settle();
+        play.take(Step::Live);
+        let open = play.open();
+        let aggregate = play.cast.fold(&open, participants, b"message");
+        play.commit(&Command::SubmitAggregate(aggregate));
+        play.settle();
+        play.take(Step::Finalized);
+        assert_eq!(play.server.active_pending_clients().count(), 0, "before the signatures");
+        play.take(Step::Confirmed);
+        assert_eq!(
+            Vec::from_iter(play.server.active_pending_clients()),
+            Vec::from_iter(is_active.then_some(newcomer))
+        );
+    }
+}
+
 /// Counts the verifications of one peer's signatures.
 #[derive(Clone, Debug)]
 struct Counting(PeerId, Arc<AtomicUsize>);

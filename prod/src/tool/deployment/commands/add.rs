@@ -9,9 +9,8 @@ use zipnet_link::config::descriptor::Descriptor;
 use super::arguments::{ChangeFlags, kind};
 use crate::digits;
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::folder::inheritance::inherit;
-use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::folder::{Deployment, naming};
 use crate::tool::deployment::files::new_node::fresh_identity;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
@@ -131,7 +130,7 @@ pub(super) fn add(
         members.extend((kind == Kind::Client).then_some((node.peer, path.as_path())));
         enlist(deployment, Node { name: name.clone(), replaces, ..node }, newcomer)?;
     }
-    member_names::record(deployment, &members)
+    naming::record(deployment, &members)
 }
 
 /// Adds the operator of a signed request, in place of the operator of the server that it `replaces`.

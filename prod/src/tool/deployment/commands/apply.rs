@@ -1,7 +1,6 @@
 //! `zipnet deployment apply`: follows an edit of the description, another operator's copy or offer of it, or a
 //! statement.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::ArgGroup;
@@ -18,7 +17,7 @@ use super::offers::{self, Offered};
 use super::running;
 use crate::digits;
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::files::folder::{Deployment, is_described};
+use crate::tool::deployment::files::folder::{Deployment, is_described, naming};
 use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::node_folder::{self, MEMBER_NAMES};
 use crate::tool::deployment::files::own_key::OWN_KEY;
@@ -171,7 +170,10 @@ async fn take_offer(
     merge(deployment, &description, &[], SOURCE, arguments)?;
     // Several small offers must not add up to what a single one could not do.
     if let Some(start) = sender.start.filter(|start| start.members != before.members) {
-        risk::collect(&mut deployment.risks, review::large_turnover(start, &deployment.next));
+        risk::collect(
+            &mut deployment.risks,
+            review::large_turnover_with(&deployment.newcomers.accepted, start, &deployment.next),
+        );
     }
 
     for line in particulars::lines(&before, &deployment.next) {
@@ -185,12 +187,8 @@ async fn take_offer(
     }
 
     if deployment.has_server() {
-        member_names::receive(deployment, &names.members, SOURCE)?;
-        // Only a newcomer can be declared a bot, so that no offer takes back an acceptance.
-        let admitted = BTreeSet::from_iter(deployment.next.beyond(&before, Kind::Client));
-        for bot in &names.bots & &admitted {
-            deployment.newcomers.decide(bot, false);
-        }
+        naming::receive(deployment, &names.members, SOURCE)?;
+        deployment.claimed_bots = names.bots;
     }
     Ok(origin)
 }
@@ -202,7 +200,7 @@ fn take_files_beside(deployment: &mut Deployment, description: &Path) -> Result<
     }
     let beside = Files::new(description.parent().unwrap_or(description));
     let source = beside.root().join(MEMBER_NAMES);
-    member_names::receive(deployment, &member_names::all(&beside)?, &source.to_string_lossy())?;
+    naming::receive(deployment, &member_names::all(&beside)?, &source.to_string_lossy())?;
 
     let Deployment { files, folders, report, .. } = deployment;
     for server in folders.iter().filter(|folder| folder.is_new) {

@@ -56,13 +56,13 @@ impl Change {
 
 pub(super) async fn run(command: &Change, environment: &BTreeMap<String, String>) -> Outcome {
     let is_dry = command.shared().1.dry_run;
-    let pass = Pass { command, environment, sender: None, is_dry };
+    let pass = Pass { command, environment, sender: None, is_dry, has_left_offers: false };
     let sender = match command {
         Change::Apply(apply) if !apply.has_source() => return pass.with_every_offer().await,
         Change::Apply(apply) => apply.from.as_deref().map(|server| Sender { server, start: None }),
         _ => None,
     };
-    Pass { sender, ..pass }.run().await?.map_or(Ok(0), |Declined| bail!("nothing was changed"))
+    Pass { sender, ..pass }.run().await
 }
 
 /// One change of the folder. `apply` makes one for each offer.
@@ -72,6 +72,8 @@ struct Pass<'a> {
     environment: &'a BTreeMap<String, String>,
     sender: Option<Sender<'a>>,
     is_dry: bool,
+    /// Whether an earlier pass has shown an offer that was not taken.
+    has_left_offers: bool,
 }
 
 /// The operator has answered no.
@@ -95,7 +97,7 @@ impl Pass<'_> {
         let mut start = None;
         let mut seen = BTreeSet::new();
         let mut asked = BTreeSet::new();
-        let mut is_applied = false;
+        let mut outcome: Option<Result<(), CliError>> = None;
         while offers::are_exchanged(root)? {
             let deployment = running::open(Files::lock(root)?).await?;
             let Some((peer, offer)) = offers::next_sender(&deployment, &seen, &asked).await? else { break };
@@ -108,8 +110,8 @@ impl Pass<'_> {
             let sender = Some(Sender { server: &peer.to_string(), start: Some(start) });
             match (Pass { sender, is_dry, ..self }).agree().await {
                 Ok(Ok(agreed)) if !is_dry => {
-                    self.carry_out(agreed).await?;
-                    is_applied = true;
+                    let before = outcome.unwrap_or(Ok(()));
+                    outcome = Some(before.and(self.carry_out(agreed).await));
                 }
                 Ok(Ok(_)) => {
                     let advice = format!(
@@ -123,17 +125,15 @@ impl Pass<'_> {
                 }
             }
         }
-        if !is_applied && self.run().await?.is_some() {
-            bail!("nothing was changed");
+        match outcome {
+            Some(outcome) => outcome.map(|()| 0),
+            None => Pass { has_left_offers: !asked.is_empty(), ..self }.run().await,
         }
-        Ok(0)
     }
 
-    async fn run(self) -> Result<Option<Declined>, CliError> {
-        match self.agree().await? {
-            Ok(agreed) => self.carry_out(agreed).await.map(|()| None),
-            Err(declined) => Ok(Some(declined)),
-        }
+    async fn run(self) -> Outcome {
+        let Ok(agreed) = self.agree().await? else { bail!("nothing was changed") };
+        self.carry_out(agreed).await.map(|()| 0)
     }
 
     /// Plans the change in memory, shows what the operator must know, and asks.
@@ -152,6 +152,9 @@ impl Pass<'_> {
         if let Some(note) = traffic::narrowed_delay(&deployment.applied, &deployment.next) {
             deployment.report.note(file::NAME, &note);
         }
+        if self.has_left_offers {
+            deployment.report.note(file::NAME, "lacks a change that another server offers");
+        }
         let rehearsal = rehearse::write(&deployment, &steps, flags.scenario.as_deref())?;
 
         // The author of a change has announced the interruptions that this folder has no part in.
@@ -168,10 +171,11 @@ impl Pass<'_> {
 
         let apply = if let Change::Apply(apply) = self.command { Some(apply) } else { None };
         let may_ask = !self.is_dry && !apply.is_some_and(|apply| apply.yes);
-        let asks_newcomers =
-            may_ask && apply.is_some() && consent::can_ask() && !deployment.undecided().is_empty();
+        let asks_members = may_ask && apply.is_some() && consent::can_ask() && deployment.has_server();
+        let asks_first = asks_members && deployment.is_first;
+        let asks_newcomers = asks_members && !deployment.undecided().is_empty();
         deployment.record_newcomers();
-        let is_shown = origin.is_some() || asks_newcomers || !unconfirmed.is_empty();
+        let is_shown = origin.is_some() || asks_first || asks_newcomers || !unconfirmed.is_empty();
         let mut report = deployment.report.text(deployment.files.root(), self.is_dry || is_shown);
         if is_shown {
             terminal::to_stdout(&std::mem::take(&mut report));
@@ -182,6 +186,9 @@ impl Pass<'_> {
         if !consent::accepts_all(&unconfirmed)?
             || !offer.map_or(Ok(true), |origin| consent::ask(&origin, "Apply this?"))?
         {
+            return Ok(Err(Declined));
+        }
+        if asks_first && !consent::accepts_first_members(&deployment)? {
             return Ok(Err(Declined));
         }
         if asks_newcomers {
@@ -263,7 +270,9 @@ impl Pass<'_> {
         let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
 
         match (Consent { fingerprint, is_forced }).decide(risks.clone(), next) {
-            Err(Refusal::Risks(risks)) if may_ask && risks.iter().all(Risk::takes_an_answer) => {
+            Err(Refusal::Risks(risks))
+                if may_ask && (flags.is_forced() || risks.iter().all(|risk| risk.takes_an_answer())) =>
+            {
                 return Ok(risks);
             }
             Err(refusal @ Refusal::Risks(_))
@@ -272,6 +281,9 @@ impl Pass<'_> {
                 bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
             }
             forced => forced?.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}"))),
+        }
+        if is_scripted && deployment.lowers_floor() {
+            bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");
         }
         Ok(Vec::new())
     }
@@ -286,7 +298,7 @@ impl Pass<'_> {
         terminal::to_stdout(&report);
 
         let due = install::due(&deployment, &steps);
-        let installs = flags.start || install::has_service(&deployment);
+        let installs = flags.start || !deployment.is_first && install::has_service(&deployment);
         let mut outcome = Ok(());
         if !self.is_dry {
             // If the folder has no risk, --force can be meant only for the machine.

@@ -44,6 +44,16 @@ pub(super) fn accepts_all(risks: &[Risk]) -> Result<bool, CliError> {
 
 /// Asks whether the undecided members are to count: all together and, if not, one by one.
 pub(super) fn decide_newcomers(deployment: &mut Deployment) -> Result<(), CliError> {
+    let mut bots = deployment.undecided();
+    bots.retain(|member| deployment.claimed_bots.contains(member));
+    let claim = format!(
+        "The sender does not count these new members, which is right for bots:\n{}",
+        rows(deployment, &bots)
+    );
+    if !bots.is_empty() && ask(claim.trim_end(), "Leave them out of your floor too?")? {
+        bots.into_iter().for_each(|bot| deployment.newcomers.decide(bot, false));
+    }
+
     let undecided = deployment.undecided();
     let accepts_all = undecided.len() > 1 && counts(deployment, &undecided)?;
     for member in undecided {
@@ -53,9 +63,22 @@ pub(super) fn decide_newcomers(deployment: &mut Deployment) -> Result<(), CliErr
     Ok(())
 }
 
+/// Asks whether a new server is to count the members that its first description counts.
+pub(super) fn accepts_first_members(deployment: &Deployment) -> Result<bool, CliError> {
+    let rows = rows(deployment, &Vec::from_iter(deployment.next.counted()));
+    ask(
+        &format!("Your server will count these members:\n{}", rows.trim_end()),
+        "Have they told you these ids?",
+    )
+}
+
+fn rows(deployment: &Deployment, members: &[PeerId]) -> String {
+    let named = deployment.labels(members).into_iter().zip(members);
+    named.map(|(name, member)| format!("  {name}\n    {member}\n")).collect()
+}
+
 fn counts(deployment: &Deployment, members: &[PeerId]) -> Result<bool, CliError> {
-    let rows = deployment.labels(members).into_iter().zip(members);
-    let rows = String::from_iter(rows.map(|(name, member)| format!("  {name}\n    {member}\n")));
+    let rows = rows(deployment, members);
     let advice = format!(
         "A message hides only among honest members, so accept only an id that its owner has told you. Once they take \
          part, {}. Otherwise they take part without counting, as a bot should.",

@@ -8,8 +8,7 @@ use zipnet_facts::variable::COMMITTEE_SECRET_FILE;
 use super::arguments::ChangeFlags;
 use super::founding::{self, FoundingFlags};
 use crate::error::{CliError, Context as _, bail};
-use crate::tool::deployment::files::folder::{Deployment, is_described, read_folders};
-use crate::tool::deployment::files::member_names;
+use crate::tool::deployment::files::folder::{Deployment, is_described, naming, read_folders};
 use crate::tool::deployment::rules::description::file;
 use crate::tool::deployment::rules::node::{self, Kind, Node};
 use crate::tool::deployment::rules::request::Request;
@@ -86,7 +85,7 @@ pub(crate) fn run(
         files.write(path, fresh_secret(), Mode::Secret);
     }
     let mut deployment = Deployment::new(files, description, folders);
-    member_names::record(&mut deployment, &members)?;
+    naming::record(&mut deployment, &members)?;
     let traffic = founding::traffic(&deployment.next, &arguments.founding);
     deployment.report.note(file::NAME, &traffic);
     Ok(deployment)

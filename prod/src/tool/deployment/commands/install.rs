@@ -201,7 +201,9 @@ async fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError>
     decision.compare(source.kind, &source.node, source.beside());
     accept_risks(source, &decision, options)?;
 
-    if !is_dry && tell_max_absent(&machine.state(service.name()), &decision.settings).await {
+    let has_other_floor = decision.difference.settings.iter().any(|setting| setting.variable == MAX_ABSENT);
+    if !is_dry && has_other_floor && tell_max_absent(&machine.state(service.name()), &decision.settings).await
+    {
         decision.difference.effect = decision.difference.effect_once_told;
     }
     let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);

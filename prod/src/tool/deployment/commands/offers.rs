@@ -20,6 +20,7 @@ use crate::tool::deployment::rules::node::{Kind, Node};
 use crate::tool::deployment::rules::offer::{NOT_LINKED, difference, examine};
 use crate::tool::node::page;
 use crate::tool::node::status::POLL;
+use crate::tool::words::warn;
 use crate::tool::writes::Files;
 
 /// An offer takes about two seconds from one operator's command to the other nodes.
@@ -194,6 +195,9 @@ pub(super) async fn next_sender(
 ) -> Result<Option<(PeerId, String)>, CliError> {
     let own_names = member_names::all(&deployment.files)?;
     let answers = Answers::ask(deployment).await;
+    if answers.own.is_empty() {
+        warn(&format!("the other operators' offers are unknown, because {NO_ANSWER}"));
+    }
     let others =
         deployment.next.of_kind(Kind::Server).filter(|server| deployment.folder(server.peer).is_none());
     let with_news =

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_process::{admin, terminal};
 
 use super::install::{self, systemctl};
@@ -55,14 +56,19 @@ async fn follow(deployment: &Deployment, folder: &NodeFolder, must_wait: bool) -
         return Ok(false);
     }
     let Some(service) = site.service else {
-        install::tell_max_absent(&state, &folder.next.settings).await;
+        if folder.stored.settings.get(MAX_ABSENT) != folder.next.settings.get(MAX_ABSENT) {
+            install::tell_max_absent(&state, &folder.next.settings).await;
+        }
         let started = running::started(folder, &state).await;
         return Ok(started
             .is_some_and(|it| Difference::new(folder.kind, &it, &folder.next).effect != Effect::Restart));
     };
     if !install::awaits_restart(deployment, folder)? {
         return Ok(true);
-    } else if must_wait {
+    }
+    // Of two servers, neither is a majority, so only their operators can choose a time.
+    let is_too_small = folder.kind == Kind::Server && deployment.next.of_kind(Kind::Server).count() < 3;
+    if must_wait || is_too_small {
         return Ok(false);
     }
 
@@ -70,7 +76,9 @@ async fn follow(deployment: &Deployment, folder: &NodeFolder, must_wait: bool) -
     restart(folder, &unit, &Target::Folder(state))
         .await
         .context(format!("the change is installed, but restarting {unit} has failed"))
-        .advice("when the cause is gone, run zipnet deployment apply")?;
+        .advice(format!(
+            "run zipnet deployment apply later, or systemctl restart {unit}, which pauses the log"
+        ))?;
     terminal::to_stdout(&format!("restarted {unit}\n"));
     Ok(true)
 }

@@ -1,6 +1,7 @@
 //! A deployment folder in memory. A command edits its next description, and `update` derives everything else from that.
 
 pub(crate) mod inheritance;
+pub(crate) mod naming;
 mod newcomers;
 mod offers;
 mod owner;
@@ -53,6 +54,8 @@ pub(crate) struct Deployment {
     pub(crate) overrides: Overrides,
     /// The decisions that the servers' lists will have.
     pub(crate) newcomers: Newcomers,
+    /// The newcomers that the sender of an offer does not count.
+    pub(crate) claimed_bots: BTreeSet<PeerId>,
     /// The reasons to refuse the change unless it is forced.
     pub(crate) risks: Vec<Risk>,
     /// The public keys of this folder's operator, once they are verified.
@@ -73,6 +76,7 @@ impl Deployment {
             deciding.fold(Newcomers::default(), |all, server| all.join(&server.stored.newcomers()));
         Self {
             newcomers,
+            claimed_bots: BTreeSet::new(),
             files,
             applied,
             next,
@@ -165,6 +169,7 @@ impl Deployment {
         Holder {
             nodes,
             is_member: self.is_member(),
+            accepted: self.newcomers.accepted.clone(),
             is_central: !self.is_independent() && !self.has_other_folders(),
         }
     }

@@ -249,6 +249,20 @@ mod tests {
         }
     }
 
+    #[test]
+    fn removing_accepted_members_is_like_removing_counted_ones() {
+        let before = group("20%");
+        let accepted = (12..18).map(|byte| PeerId([byte; 32])).collect();
+        let mut after = before.clone();
+        (12..16).for_each(|byte| after.remove(PeerId([byte; 32]), ""));
+
+        assert_eq!(review::large_turnover_with(&BTreeSet::new(), &before, &after), []);
+        assert!(matches!(
+            review::large_turnover_with(&accepted, &before, &after)[..],
+            [Risk::ManyMembers { .. }]
+        ));
+    }
+
     /// It has 12 counted members, and 19 pending ones.
     fn group(max_absent: &str) -> Description {
         let stored = include_str!("../../../../tests/fixtures/9ac9bf62/independent/bob/deployment.toml");

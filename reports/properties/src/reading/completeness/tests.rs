@@ -71,8 +71,11 @@ fn a_member_waits_for_a_record_that_the_servers_still_keep() {
 
 #[test]
 fn a_newcomer_must_begin_with_what_the_history_has_then() {
-    for (rounds_before, holds) in [(3, true), (20, false)] {
+    for (is_disk_lost, rounds_before, holds) in [(true, 3, true), (true, 20, false), (false, 3, false)] {
         let mut run = Run::new();
+        if is_disk_lost {
+            run.see("aggregator", Seen::Fault(Fault::DiskLost));
+        }
         run.start("client-1");
         run.rounds(rounds_before);
         let newest = &record(rounds_before, Digest::default()).0;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use zipnet_core::types::id::PeerId;
 
 use super::Deployment;
+use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::node::Kind;
 
 impl Deployment {
@@ -22,32 +23,55 @@ impl Deployment {
 
     /// What it means for the floor if these members count, besides the accepted ones.
     pub(crate) fn outlook(&self, members: &[PeerId]) -> String {
-        let mut later = self.next.clone();
-        later.pending.retain(|member| !self.newcomers.accepted.contains(member) && !members.contains(member));
+        let mut later = self.with_accepted(&self.next);
+        later.pending.retain(|member| !members.contains(member));
         let counted = later.size().counted;
         format!("{counted} members count, of whom {} may be absent", counted.saturating_sub(later.floor()))
     }
 
-    /// Without rounds, no server could see the accepted members take part.
-    pub(super) fn count_if_too_few(&mut self) {
-        if self.next.size().counted < self.next.floor() {
-            self.next.pending.retain(|member| !self.newcomers.accepted.contains(member));
+    /// Whether the change lowers the floor of a server here, however many accepted members that counts by now.
+    pub(crate) fn lowers_floor(&self) -> bool {
+        let mut staying = self.with_accepted(&self.next);
+        staying.pending.extend(self.next.beyond(&self.applied, Kind::Client));
+        let is_lower = self.next.floor() < self.applied.floor()
+            || staying.floor() < self.with_accepted(&self.applied).floor();
+        self.has_server() && is_lower
+    }
+
+    fn with_accepted(&self, description: &Description) -> Description {
+        Description { pending: &description.pending - &self.newcomers.accepted, ..description.clone() }
+    }
+
+    /// Without rounds, no server could see the accepted members take part. Returns those that count for this reason.
+    pub(super) fn count_if_too_few(&mut self) -> BTreeSet<PeerId> {
+        if self.next.size().counted >= self.next.floor() {
+            return BTreeSet::new();
         }
+        self.next.pending.extract_if(.., |member| self.newcomers.accepted.contains(member)).collect()
     }
 
     /// Writes the decisions into the servers' lists, and reports the new ones. Call it after planning.
     pub(crate) fn record_newcomers(&mut self) {
+        let needed = self.count_if_too_few();
         let mut accepted = BTreeSet::new();
+        let mut removed = BTreeSet::new();
         let mut bots = BTreeSet::new();
         for server in self.folders.iter_mut().filter(|it| it.kind == Kind::Server && !it.is_removed) {
+            server.next.set_pending(&(&server.next.pending() - &needed));
             server.next.set_newcomers(&self.newcomers);
             let [old, new] = [&server.stored, &server.next].map(|it| it.newcomers());
             accepted.extend(&new.accepted - &old.accepted);
+            removed.extend(&old.accepted - &self.next.members);
             bots.extend(&new.bots - &old.bots);
         }
         if !accepted.is_empty() {
             let (names, outlook) = (self.names(&Vec::from_iter(accepted)), self.outlook(&[]));
             self.report.changed("your floor", format!("accepts {names}. Once they take part, {outlook}"));
+        }
+        if !removed.is_empty() {
+            let (names, outlook) = (self.names(&Vec::from_iter(removed)), self.outlook(&[]));
+            self.report
+                .changed("your floor", format!("loses {names}, whom you had accepted. At most {outlook}"));
         }
         if !bots.is_empty() {
             self.report

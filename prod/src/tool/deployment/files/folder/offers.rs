@@ -4,9 +4,8 @@ use std::path::PathBuf;
 
 use zipnet_link::connection::offer::{self, Names};
 
-use super::Deployment;
+use super::{Deployment, naming};
 use crate::error::CliError;
-use crate::tool::deployment::files::member_names;
 use crate::tool::deployment::files::node_folder::SETTINGS;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
@@ -39,7 +38,7 @@ impl Deployment {
         if !self.is_independent() {
             return Ok(Vec::new());
         }
-        let members = member_names::shared(self)?;
+        let members = naming::shared(self)?;
         let names = Names { members, bots: &self.newcomers.bots & &self.next.pending };
         let file = |folder: &NodeFolder| {
             let offer = self.next.offer();

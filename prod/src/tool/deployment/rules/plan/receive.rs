@@ -5,7 +5,7 @@ use zipnet_link::config::descriptor::Descriptor;
 use super::agreement::{self, Change};
 use super::operators::turnover;
 use super::review::{self, Holder};
-use super::risk::Risk;
+use super::risk::{self, Risk};
 use crate::tool::deployment::rules::description::Description;
 use crate::tool::deployment::rules::error::Error;
 use crate::tool::deployment::rules::node::Kind;
@@ -109,6 +109,9 @@ pub(crate) fn replace(
         description.pending = &description.pending - &known.counted();
     }
     let (mut risks, mut notes) = (review::risks(known, &description, &holder.nodes), Vec::new());
+    if !holder.accepted.is_empty() {
+        risk::collect(&mut risks, review::large_turnover_with(&holder.accepted, known, &description));
+    }
     let concerns =
         |change: &Change| if change.concerns_clients() { !holder.is_central } else { !holder.is_member };
     risks.extend(agreement::changes(known, &description).into_iter().filter(concerns).map(Risk::Unconfirmed));

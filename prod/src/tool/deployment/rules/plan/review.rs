@@ -31,6 +31,8 @@ pub(crate) struct Holder {
     pub(crate) is_member: bool,
     /// Whether it has all nodes, and so gives an edit to all clients alike.
     pub(crate) is_central: bool,
+    /// The pending members that its servers may count by now.
+    pub(crate) accepted: BTreeSet<PeerId>,
 }
 
 /// The reasons not to accept it, besides those of its plan. `own` are the nodes whose folders are here.
@@ -84,6 +86,20 @@ pub(crate) fn large_turnover(accepted: &Description, received: &Description) -> 
     let counted = accepted.counted();
     let counted_removal = check("removes", Vec::from_iter(&counted - &received.members), counted.len());
     admission.into_iter().chain(removal.or(counted_removal))
+}
+
+/// Like [`large_turnover`], for a server that counts these pending members too.
+pub(crate) fn large_turnover_with(
+    counted: &BTreeSet<PeerId>,
+    accepted: &Description,
+    received: &Description,
+) -> Vec<Risk> {
+    let later = Description { pending: &accepted.pending - counted, ..accepted.clone() };
+    let mut risks = Vec::from_iter(large_turnover(accepted, received));
+    if risks.is_empty() && !counted.is_empty() {
+        risks.extend(large_turnover(&later, received));
+    }
+    risks
 }
 
 /// Where a folder's first description is weaker than the defaults, or could make a client stand out. There is nothing else to

@@ -34,7 +34,7 @@ pub(crate) enum Risk {
     #[error("this stops all rounds: the floor is {floor}, but there are only {count} {}s", .kind.name())]
     FloorTooHigh { kind: Kind, count: usize, floor: usize },
     #[error(
-        "this stops all rounds: {floor} members must count, and only {count} would. Name others to zipnet deployment count first"
+        "this stops all rounds: {floor} members must count, and only {count} would. Accept new members, or name others to zipnet deployment count"
     )]
     TooFewCounted { count: usize, floor: usize },
     #[error(

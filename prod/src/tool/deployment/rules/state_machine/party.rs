@@ -94,7 +94,7 @@ impl Party {
 
     pub(super) fn apply(&self, copy: &Description, manner: Manner, flags: Flags) -> Outcome<Self> {
         let holder =
-            Holder { nodes: [self.peer].into(), is_member: self.number == MEMBER, is_central: false };
+            Holder { nodes: [self.peer].into(), is_member: self.number == MEMBER, ..Holder::default() };
         let own = &self.description;
         let received = match manner {
             Manner::Replace => receive::replace(own, copy.clone(), &holder)?,
