@@ -107,6 +107,7 @@ fn offers_are_declined_singly_and_judged_together() {
     assert!(world.answer("apply g", "yes no").contains("removes 3 clients at once"));
     assert_eq!(listed(), world.ids("m2/client m3/client m4/client m5/client"));
 
+    assert!(world.answer("set o2 --max-absent 60% --dry-run", "").contains("Would change"));
     world.must(0, "set o2 --round-period 9s");
     world.until_says("check g", "offers a change");
     assert!(world.answer("apply g", "yes").contains("the offer of server-3 is not taken"));

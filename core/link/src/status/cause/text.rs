@@ -99,7 +99,7 @@ impl fmt::Display for Cause {
             Self::TooFewCounted(Shortfall { round, counted, floor }) => write!(
                 f,
                 "round {round} has {counted} of the {floor} counted clients that this server requires, and \
-                 pending ones do not fill in: see the aggregator's status for the absent members"
+                 pending ones do not fill in: call the absent members"
             ),
             Self::ListsDiffer { excluding, floor, other_floors } => {
                 f.write_str("the servers disagree about the clients: ")?;
@@ -109,7 +109,11 @@ impl fmt::Display for Cause {
                 for (server, other) in other_floors {
                     write!(f, "{} requires {other} participants instead of {floor}; ", names([server]))?;
                 }
-                f.write_str("every server and the aggregator must apply the newest list of members")
+                f.write_str(if excluding.is_empty() {
+                    "call the absent members. Floors differ if an operator is late, or has declined a newcomer"
+                } else {
+                    "every server and the aggregator must apply the newest list of members"
+                })
             }
             Self::RestoredServer(servers) => write!(
                 f,

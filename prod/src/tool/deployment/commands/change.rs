@@ -269,18 +269,24 @@ impl Pass<'_> {
         // Whoever passes --force has not seen what will be offered.
         let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
 
+        let warn_of = |risk: &Risk| terminal::to_stderr(&format!("warning: {risk}"));
         match (Consent { fingerprint, is_forced }).decide(risks.clone(), next) {
             Err(Refusal::Risks(risks))
                 if may_ask && (flags.is_forced() || risks.iter().all(|risk| risk.takes_an_answer())) =>
             {
                 return Ok(risks);
             }
+            Err(Refusal::Risks(risks))
+                if self.is_dry && consent::can_ask() && risks.iter().all(|risk| risk.takes_an_answer()) =>
+            {
+                risks.iter().for_each(warn_of);
+            }
             Err(refusal @ Refusal::Risks(_))
                 if self.is_received() && !next.other_settings(applied).is_empty() =>
             {
                 bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
             }
-            forced => forced?.iter().for_each(|risk| terminal::to_stderr(&format!("warning: {risk}"))),
+            forced => forced?.iter().for_each(warn_of),
         }
         if is_scripted && deployment.lowers_floor() {
             bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");

@@ -47,8 +47,13 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
 
     let answering = Vec::from_iter(running.iter().map(|node| node.folder.name.clone()));
 
+    let departed = deployment.labels(&deployment.next.beyond(&present, Kind::Server));
+
     let Deployment { report, risks, applied, next, folders, files, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, &risk.to_string()));
+    departed
+        .iter()
+        .for_each(|name| report.note(name, "has left, but is listed until you run zipnet deployment apply"));
     outdated.iter().for_each(|(name, text)| report.differs(name, text));
     if report.has_changes() {
         report.step(

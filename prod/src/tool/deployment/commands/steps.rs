@@ -109,7 +109,7 @@ impl Deployment {
             Step::Start(kind, peers) => match peers[..] {
                 [peer] if let Some(folder) = self.folder(peer) => self.start(folder),
                 _ if *kind == Kind::Client => {
-                    vec![self.invite(", unless the new ones are waiting with it already")]
+                    vec![self.invite(", unless the new ones are waiting with it already. A bot with a deployment folder needs deployment.toml")]
                 }
                 _ => vec![self.start_elsewhere(*kind, peers)],
             },
@@ -342,7 +342,7 @@ impl Deployment {
     /// The request of a further server is not signed, so its folder on another machine does not know the operator's key.
     fn start_elsewhere(&self, kind: Kind, peers: &[PeerId]) -> Words {
         let secret = if kind == Kind::Server {
-            " Send the file committee-secret securely, to be kept beside it."
+            " Send the files committee-secret and member-names securely, to be kept beside it."
         } else {
             ""
         };

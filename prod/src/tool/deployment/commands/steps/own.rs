@@ -162,7 +162,13 @@ impl Own<'_> {
         let (peers, state) = match step {
             Step::Update { kind, .. } => {
                 let peers = deployment.next.of_kind(*kind).map(|node| node.peer);
-                (peers.filter(|peer| deployment.applied.node(*peer).is_some()).collect(), "updated")
+                let starts = |peer| {
+                    self.steps.iter().any(|it| matches!(it, Step::Start(_, new) if new.contains(&peer)))
+                };
+                (
+                    peers.filter(|peer| deployment.applied.node(*peer).is_some() && !starts(*peer)).collect(),
+                    "updated",
+                )
             }
             Step::Start(kind, peers) if *kind != Kind::Client => (peers.clone(), "started"),
             Step::Stop(Kind::Relay, peers) => (peers.clone(), "stopped"),
