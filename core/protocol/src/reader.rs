@@ -262,11 +262,10 @@ impl<C: Checks> Reader<C> {
         })
     }
 
-    /// How many records are waiting for a missing predecessor.
-    #[must_use]
-    pub fn held(&self) -> usize {
-        let held = |chain: &Chain| chain.kept.values().filter(|kept| kept.stage == Stage::Held).count();
-        self.chains.values().map(held).fold(0, usize::saturating_add)
+    /// The digests of the records that are waiting for a missing predecessor.
+    pub fn held(&self) -> impl Iterator<Item = Digest> {
+        let kept = self.chains.values().flat_map(|chain| chain.kept.values());
+        kept.filter(|kept| kept.stage == Stage::Held).map(|kept| kept.signed.digest)
     }
 
     /// A log in which a confirmed record waits for earlier ones that are wanted.

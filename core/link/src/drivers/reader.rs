@@ -123,14 +123,13 @@ impl<H: Host> Driver<H> for ReaderDriver<H> {
         self.runner.news.take_input(host.now(), &input);
 
         let old_tip = self.runner.machine.tip();
-        let held_before = self.runner.machine.held();
+        let held_before = Vec::from_iter(self.runner.machine.held());
         self.runner.step(host, input);
         let tip = self.runner.machine.tip();
-        if let Some((log, round, _)) = tip
+        if let Some((log, round, digest)) = tip
             && tip != old_tip
         {
-            let was_held = self.runner.machine.held() < held_before;
-            self.runner.news.take_chained(log, round, was_held);
+            self.runner.news.take_chained(log, round, held_before.contains(&digest));
         }
 
         self.consumer.iter().for_each(|consumer| consumer.lacks(self.runner.machine.lacking()));

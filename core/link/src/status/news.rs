@@ -42,9 +42,12 @@ impl News {
 
     /// Notes the newest record that the last input has added to a reader's chain. It may come out much later, after a wait
     /// for signatures. It `was_held` if it had waited for a predecessor.
-    pub(crate) const fn take_chained(&mut self, log: LogId, round: Round, was_held: bool) {
+    pub(crate) fn take_chained(&mut self, log: LogId, round: Round, was_held: bool) {
         if was_held || !self.is_unasked {
             self.old_through = Some((log, round));
+        } else if self.old_through.is_some_and(|(old_log, old)| old_log == log && old >= round) {
+            // This record has replaced the old ones, which were forged.
+            self.old_through = Some((log, Round(round.0.saturating_sub(1))));
         }
     }
 
@@ -67,5 +70,21 @@ impl News {
 
     pub(crate) const fn last_at(&self) -> Option<Time> {
         self.last_at
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_record_in_the_place_of_old_ones_makes_its_round_news() {
+        let log = LogId::default();
+        for (round, was_held, old_through) in [(21, false, 20), (10, false, 9), (10, true, 10)] {
+            let mut news = News { is_unasked: true, ..News::default() };
+            news.take_chained(log, Round(20), true);
+            news.take_chained(log, Round(round), was_held);
+            assert_eq!(news.old_through, Some((log, Round(old_through))), "r{round}");
+        }
     }
 }

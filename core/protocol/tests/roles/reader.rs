@@ -177,7 +177,7 @@ fn records_are_shown_in_the_order_of_their_chain() {
         order.iter().flat_map(|index| seen(&hear_signed(&mut play, &records[*index]))).collect();
     assert_eq!(shown, [(1, true), (2, true), (3, true), (4, true), (5, true)]);
     assert_eq!(play.machine.tip(), Some((LOG, Round(5), records[4].digest())));
-    assert_eq!(play.machine.held(), 0);
+    assert_eq!(play.machine.held().count(), 0);
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_gap_is_reported_and_never_bridged() {
     for record in &records[3..5] {
         assert_eq!(seen(&hear_signed(&mut play, record)), []);
     }
-    assert_eq!(play.machine.held(), 2);
+    assert_eq!(play.machine.held().count(), 2);
     let effects = play.wait(RESEND * (GAP_PATIENCE - 1));
     assert_eq!((seen(&effects), missing(&effects)), (vec![], vec![]));
     let effects = play.wait(RESEND);
@@ -419,7 +419,7 @@ fn records_are_not_hoarded() {
     for record in records[2..].iter().rev() {
         hear_signed(&mut play, record);
     }
-    assert_eq!(play.machine.held(), 64);
+    assert_eq!(play.machine.held().count(), 64);
     let effects = hear_signed(&mut play, &records[1]);
     assert_eq!(seen(&effects).len(), 64);
     assert_eq!(wanted(&play.wait(RESEND)), [(aggregator(&play), 66)]);
