@@ -112,7 +112,7 @@ impl<W: Observer, C: Checks> ServerDriver<W, C> {
 
     pub(super) fn newcomers_saved(&mut self, node: &Node<W, C>, result: io::Result<BTreeSet<PeerId>>) {
         let had_failed = core::mem::replace(&mut self.newcomers.has_failed, result.is_err());
-        if let (Err(reason), false) = (&result, had_failed) {
+        if !had_failed && let Err(reason) = &result {
             let text =
                 format!("failed to save {FILE}: {reason}; accepted clients count only after a restart");
             node.host.observe(Event::Warned(text));

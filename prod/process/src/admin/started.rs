@@ -56,7 +56,8 @@ impl Started {
     /// Only a server that has started with the setting has the list that it needs.
     fn allow_absent(&mut self, handle: &Handle, value: String) -> StatusCode {
         let setting = self.settings.get_mut(MAX_ABSENT).filter(|former| !former.is_empty());
-        let (Some(setting), Ok(most)) = (setting, value.parse()) else { return StatusCode::CONFLICT };
+        let Some(setting) = setting else { return StatusCode::CONFLICT };
+        let Ok(most) = value.parse() else { return StatusCode::CONFLICT };
         handle.allow_absent(most);
         *setting = value;
         StatusCode::OK

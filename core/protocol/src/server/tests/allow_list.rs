@@ -106,7 +106,8 @@ fn a_pending_client_is_active_after_three_confirmed_rounds_in_a_row() {
     let mut play = Play::at(Step::Enrolled);
     let [one, two, newcomer] = [0, 1, 2].map(|client| play.cast.client(client));
     play.server.list_clients(Arc::new([one, two].into()), &[newcomer].into());
-    let (with, without) = (&[0, 1, 2][..], &[0, 1][..]);
+    let with: &[_] = &[0, 1, 2];
+    let without: &[_] = &[0, 1];
 
     for (participants, is_active) in
         [(with, false), (with, false), (without, false), (with, false), (with, false), (with, true)]

@@ -107,7 +107,9 @@ impl AuditLogs {
     async fn collect(&mut self, guest: &Guest, is_running: bool) -> Result<(), CliError> {
         let Some(folder) = &self.folder else { return Ok(()) };
         let newest = guest.collect_audit_logs(folder, is_running).await;
-        if let (None, Ok(Some(log))) = (self.node, &newest) {
+        if self.node.is_none()
+            && let Ok(Some(log)) = &newest
+        {
             self.node = audit_log::author(log);
         }
         let tidied = self.node.map_or(Ok(()), |node| audit_log::tidy(folder, node));

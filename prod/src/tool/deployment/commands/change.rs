@@ -182,7 +182,8 @@ impl Pass<'_> {
         }
 
         // A long change would scroll its origin out of view, so the question repeats that.
-        let offer = origin.filter(|_| may_ask && deployment.report.has_changes());
+        let asks_offer = may_ask && deployment.report.has_changes();
+        let offer = if asks_offer { origin } else { None };
         if !consent::accepts_all(&unconfirmed)?
             || !offer.map_or(Ok(true), |origin| consent::ask(&origin, "Apply this?"))?
         {
@@ -266,7 +267,7 @@ impl Pass<'_> {
         let (_, flags, fingerprint) = self.command.shared();
         let is_scripted = matches!(self.command, Change::Apply(apply) if apply.yes);
         let may_ask = !self.is_dry && !is_scripted && consent::can_ask();
-        // Whoever passes --force has not seen what will be offered.
+        // An operator who passes --force has not seen what will be offered.
         let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
 
         let warn_of = |risk: &Risk| terminal::to_stderr(&format!("warning: {risk}"));

@@ -45,7 +45,7 @@ pub(super) fn accepts_all(risks: &[Risk]) -> Result<bool, CliError> {
 /// Asks whether the undecided members are to count: all together and, if not, one by one.
 pub(super) fn decide_newcomers(deployment: &mut Deployment) -> Result<(), CliError> {
     let mut bots = deployment.undecided();
-    // Whoever is pending in a first description is so on its sender's server.
+    // A member that is pending in a first description is pending on its sender's server.
     bots.retain(|member| deployment.is_first || deployment.claimed_bots.contains(member));
     let claim = format!(
         "The sender does not count these members, which is right for bots:\n{}",

@@ -30,11 +30,8 @@ pub(super) fn forecast(deployment: &Deployment, steps: &[Step], applies: impl Fn
 
 /// What an operator or member agrees to with a folder's first description.
 pub(super) fn first(deployment: &mut Deployment, installs: bool) -> Result<String, CliError> {
-    if let Some(folder) = deployment
-        .folders
-        .first()
-        .filter(|_| deployment.folders.iter().all(|it| it.next.descriptor.is_none()))
-    {
+    let is_unlisted = deployment.folders.iter().all(|it| it.next.descriptor.is_none());
+    if is_unlisted && let Some(folder) = deployment.folders.first() {
         bail!(
             "the description does not list the {} in this folder: give its request to an operator",
             folder.kind.name()
@@ -61,7 +58,9 @@ pub(super) fn first(deployment: &mut Deployment, installs: bool) -> Result<Strin
     let mut settings = vec![format!("min_participants {}", next.descriptor.min_participants)];
     settings.extend(settings::SHARED.iter().filter_map(shown));
     let settings = fill(&settings.join(", "), "settings: ", "  ");
-    let (instance, counts, promise) = (next.instance(), founding::counts(next), founding::promise(next));
+    let instance = next.instance();
+    let counts = founding::counts(next);
+    let promise = founding::promise(next);
     Ok(format!(
         "instance: {instance}\n{counts}\n{settings}\n{}\n\n{}\n\n{promise}\n\n",
         announcement(&next.descriptor),

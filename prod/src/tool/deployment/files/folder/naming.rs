@@ -27,7 +27,8 @@ pub(crate) fn record(deployment: &mut Deployment, requests: &[(PeerId, &Path)]) 
 
     let mut changed = BTreeMap::new();
     for (peer, path) in requests {
-        let (name, client) = (name_of(path), format!("client {}", peer.short()));
+        let name = name_of(path);
+        let client = format!("client {}", peer.short());
         if names.get(peer).is_some_and(|known| *known == name || name == UNNAMED) {
             continue;
         }
