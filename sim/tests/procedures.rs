@@ -131,7 +131,7 @@ fn a_rolling_restart_waits_for_each_server() {
     for hasty in [restart, &booted] {
         has(
             &output(&procedure(THREE, &[hasty, ROUNDS]), 1, 1),
-            "before any step has waited until server-1 is back",
+            "is stopped before any step has waited until server-",
         );
     }
 

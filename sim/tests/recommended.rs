@@ -9,8 +9,8 @@ use std::process::Command;
 use serde_json::Value;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    ADVERTISE, ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, FOUNDER, LISTEN,
-    METRICS, SECRET, SECRET_FILE, STATE_DIR,
+    ADVERTISE, ALLOWED_CLIENTS, COMMITTEE_SECRET, COMMITTEE_SECRET_FILE, DESCRIPTOR, LISTEN, METRICS, SECRET,
+    SECRET_FILE, STATE_DIR,
 };
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_scenarios_format::node::Role;
@@ -101,12 +101,7 @@ fn cast(topology: &str, keys: &str) -> Cast {
 }
 
 fn simulated_settings(cast: &Cast, node: NodeId) -> Settings {
-    // By default, a scenario's first server starts the log alone. A created one is a founder that asks the others.
-    let mut servers = cast.all().filter(|(_, member)| member.role == Role::Server).map(|(server, _)| server);
-    let is_founder = servers.next() == Some(node);
-    let hint = if is_founder { Hint::Nodes(servers.collect()) } else { Hint::Default };
-    let mut settings = cast.variables(node, &hint, &address);
-    settings.extend(is_founder.then(|| (FOUNDER.to_owned(), "true".to_owned())));
+    let mut settings = cast.variables(node, &Hint::Default, &address);
     let files = cast.files(node, &settings, round_params(cast.deployment(node)), &address);
     settings.extend(files.into_iter().map(|(variable, text)| (variable.to_owned(), text)));
 

@@ -283,7 +283,7 @@ variables! {
     MAX_ABSENT = "ZIPNET_MAX_ABSENT", SERVER, Holds::NumberOrShare, Unset::Words("no limit"),
         "How many of the allowed clients a round may lack, as a number or a share like 20%; the participant \
          floor then follows that list",
-        [Fixed("20%"), Shared, Raising, Restart, Description];
+        [Fixed("20%"), Shared, Raising, Value, Description];
     MIN_SERVERS = "ZIPNET_MIN_SERVERS", &[Role::Server, Role::Client], SERVER_COUNT, Unset::Words("server: all running ones; client: its pins"),
         "Minimum number of servers in a round",
         [Default, Shared, Lowering, Restart, Descriptor] per_role;

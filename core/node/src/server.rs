@@ -39,6 +39,7 @@ use zipnet_core::checks::{Check, Checks};
 use zipnet_core::machine::{Effect, Input};
 use zipnet_core::signatures::checkpoint::{Checkpoint, Origin};
 use zipnet_core::signatures::descriptor::Operators;
+use zipnet_core::step::Step;
 use zipnet_core::types::id::{LogId, PeerId, RaftId, Role};
 use zipnet_core::types::time::Time;
 use zipnet_core::wire::message::{Command, Message};
@@ -345,6 +346,7 @@ impl<W: Observer, C: Checks> Driver<NodeHost<W, C>> for ServerDriver<W, C> {
             Control::ListClients(_) => self.list_clients(node),
             Control::AllowAbsent(most) => {
                 self.part.max_absent = Some(most);
+                node.host.follow(Step::AllowsAbsent(most));
                 let mut member = lock(&self.member);
                 member.server.allow_absent(most);
                 member.handle(Input::Tick);

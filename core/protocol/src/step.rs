@@ -34,6 +34,8 @@ pub enum Step<'a> {
     Allows(&'a BTreeSet<PeerId>),
     /// A server's list also has these pending clients. It follows every [`Step::Allows`] of a server.
     Pending(&'a BTreeSet<PeerId>),
+    /// See [`server::Server::allow_absent`].
+    AllowsAbsent(server::MaxAbsent),
     /// The machine has handled an input.
     Took {
         /// The time on the node's own clock.

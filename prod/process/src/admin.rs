@@ -38,6 +38,7 @@ use zipnet_transport::network::DEAD_AFTER;
 use zipnet_transport::socket::Socket;
 
 pub use self::publishing::{PENDING, Published};
+pub(crate) use self::started::InForce;
 pub use self::started::Started;
 use crate::observation::{self, Observed, gone, json, pages};
 use crate::refusals::Refusals;

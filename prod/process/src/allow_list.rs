@@ -1,14 +1,16 @@
-//! Reloads an allow-list when its file changes.
+//! Reloads an allow-list, or how many of its clients may be absent, when its file changes.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS};
+use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, MAX_ABSENT};
 use zipnet_link::config::{ClientList, parse_allowed_servers, parse_client_list, parse_peer_addresses};
 use zipnet_transport::settings;
 
+use crate::admin::InForce;
 use crate::observation::Observed;
 
 /// How often the file is read.
@@ -17,11 +19,12 @@ const POLL: Duration = Duration::from_secs(1);
 /// The text of the list, or why it cannot be read.
 type Content = Result<String, String>;
 
-/// The peers in a list.
+/// The peers in a list, or the limit on their absences.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum List {
     Clients(ClientList),
     Servers(BTreeSet<PeerId>),
+    Absences(MaxAbsent),
 }
 
 /// Where a list is stored.
@@ -33,6 +36,8 @@ pub(crate) enum Source {
     Servers(PathBuf),
     /// A configuration file that has the server list as a value.
     Settings(PathBuf),
+    /// A configuration file that has `ZIPNET_MAX_ABSENT`.
+    Absences(PathBuf),
 }
 
 impl Source {
@@ -42,11 +47,8 @@ impl Source {
                 zipnet_input::text(path.as_ref(), zipnet_input::FILE_BYTES_MAX)
                     .map_err(|reason| reason.to_string())
             }
-            Self::Settings(path) => {
-                let all = settings::read(path).map_err(|unreadable| unreadable.reasons.join("; "))?;
-                let last = all.into_iter().rfind(|setting| setting.name == ALLOWED_SERVERS);
-                last.map(|setting| setting.value).ok_or_else(|| "it is no longer set".to_owned())
-            }
+            Self::Settings(path) => read_setting(path, ALLOWED_SERVERS),
+            Self::Absences(path) => read_setting(path, MAX_ABSENT),
         }
     }
 
@@ -57,6 +59,7 @@ impl Source {
             Self::Settings(_) => parse_peer_addresses(text)
                 .map(|servers| List::Servers(servers.into_iter().map(|server| server.peer).collect()))
                 .map_err(|form| format!("expected {form}")),
+            Self::Absences(_) => text.parse().map(List::Absences).map_err(|reason| reason.to_string()),
         }
     }
 
@@ -65,12 +68,26 @@ impl Source {
             Self::Clients(path) => format!("{ALLOWED_CLIENTS}={}", path.display()),
             Self::Servers(path) => format!("{ALLOWED_SERVERS}={}", path.display()),
             Self::Settings(path) => format!("{ALLOWED_SERVERS} from {}", path.display()),
+            Self::Absences(path) => format!("{MAX_ABSENT} from {}", path.display()),
         }
     }
 }
 
-/// Gives the node each new valid list, for as long as the process runs. `peers` is the list that it started with.
-pub(crate) async fn watch(source: Source, mut peers: List, node: Observed, warn: impl Fn(String)) {
+fn read_setting(path: &Path, name: &str) -> Content {
+    let all = settings::read(path).map_err(|unreadable| unreadable.reasons.join("; "))?;
+    let last = all.into_iter().rfind(|setting| setting.name == name);
+    last.map(|setting| setting.value).ok_or_else(|| "it is no longer set".to_owned())
+}
+
+/// A file to watch, and what the node has started with.
+pub(crate) struct Watched {
+    pub(crate) source: Source,
+    pub(crate) first: List,
+}
+
+/// Gives the node each new valid list, for as long as the process runs.
+pub(crate) async fn watch(watched: Watched, node: Observed, in_force: InForce, warn: impl Fn(String)) {
+    let Watched { source, first: mut peers } = watched;
     let name = source.name();
     let warn_if_empty = |peers: &List| {
         if *peers == List::Clients(ClientList::default()) {
@@ -92,9 +109,10 @@ pub(crate) async fn watch(source: Source, mut peers: List, node: Observed, warn:
                 match peers.clone() {
                     List::Clients(list) => node.handle.list_clients(list),
                     List::Servers(servers) => node.allow_servers(servers),
+                    List::Absences(most) => _ = in_force.allow_absent(most),
                 }
             }
-            Err(why) => warn(format!("failed to reload {name}: {why}; the previous list remains in effect")),
+            Err(why) => warn(format!("failed to reload {name}: {why}; the previous value remains in effect")),
         }
     }
 }

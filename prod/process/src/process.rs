@@ -33,8 +33,8 @@ use zipnet_world::world::{RealWorld, run as run_node};
 use self::stdin::{Stdin, publish_lines};
 use self::supervisor::Signals;
 use crate::about::About;
-use crate::admin::{self, Started};
-use crate::allow_list::{self, List, Source};
+use crate::admin::{self, InForce, Started};
+use crate::allow_list::{self, Watched};
 use crate::flags::{Action, ConfigAction, KeysAction, StdinFlags};
 use crate::journal::Journal;
 use crate::observation::{self, Observed};
@@ -111,7 +111,7 @@ struct Task {
     warnings: Vec<String>,
     environment: BTreeMap<String, String>,
     stdin: Option<Stdin>,
-    server_list: Option<Source>,
+    watched: Vec<Watched>,
     started: Started,
 }
 
@@ -175,11 +175,11 @@ fn answer(role: Role, matches: &ArgMatches, trust: &Trust, runtime: &Runtime) ->
         _ => {
             return Next::Run(Box::new(Task {
                 started: Started::new(&settings.variables(), &config),
+                watched: settings.watched(&config),
                 config,
                 warnings,
                 environment,
                 stdin,
-                server_list: settings.server_list(),
             }));
         }
     })
@@ -242,7 +242,7 @@ fn fail(refusal: &NoStart) -> ExitCode {
 
 /// Runs the node.
 fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
-    let Task { config, mut warnings, environment, stdin, server_list, started } = task;
+    let Task { config, mut warnings, environment, stdin, watched, started } = task;
     warnings.extend(core_dumps::turn_off_or_warn(&environment));
     let journal = match Journal::start(config.format, &config.log_filter) {
         Ok(journal) => journal,
@@ -251,7 +251,7 @@ fn run(task: Task, trust: &Trust, runtime: Runtime, signals: &Signals) -> u8 {
     stop_on_panic(&journal);
     let code = runtime.block_on(async {
         let ground = Ground::take(config, &environment, trust.clone())?;
-        serve(ground, &warnings, &journal, signals, stdin, server_list, started).await
+        serve(ground, &warnings, &journal, signals, stdin, watched, started).await
     });
     let written = journal.close();
     // Blocking tasks that are still running must not delay the exit.
@@ -289,7 +289,7 @@ async fn serve(
     journal: &Journal,
     signals: &Signals,
     stdin: Option<Stdin>,
-    server_list: Option<Source>,
+    watched: Vec<Watched>,
     started: Started,
 ) -> Result<ExitCode, NoStart> {
     journal.identify(ground.me);
@@ -326,12 +326,17 @@ async fn serve(
         ),
         Role::Aggregator | Role::Client => None,
     };
-    start_endpoints(&config, &folder, &link, observed.clone(), refusals.clone(), started, journal).await?;
+    let in_force = InForce::new(started, handle.clone());
+    start_endpoints(&config, &folder, &link, observed.clone(), refusals.clone(), in_force.clone(), journal)
+        .await?;
     let watching = tokio::spawn(watch_folder(folder.clone(), journal.clone()));
     if let Some(refusals) = refusals {
         drop(tokio::spawn(refusals.watch(warn_in(journal.clone()))));
     }
-    watch_allow_lists(&config, server_list, &observed, journal);
+    for file in watched {
+        let warn = warn_in(journal.clone());
+        drop(tokio::spawn(allow_list::watch(file, observed.clone(), in_force.clone(), warn)));
+    }
     if let Some(path) = offers::file_of(&config) {
         drop(tokio::spawn(offers::watch(path, handle.clone(), warn_in(journal.clone()))));
     }
@@ -434,7 +439,7 @@ async fn start_endpoints(
     link: &QuicLink,
     observed: Observed,
     refusals: Option<Refusals>,
-    started: Started,
+    in_force: InForce,
     journal: &Journal,
 ) -> Result<(), NoStart> {
     let listening = ports::open(config, link, observed.clone(), warn_in(journal.clone())).await?;
@@ -451,22 +456,9 @@ async fn start_endpoints(
         }
         Err(reason) => return Err(NoStart::failed_to("open the admin socket", &reason)),
     };
-    let routes = started.routes(observed.handle.clone()).merge(listening.route());
+    let routes = in_force.routes().merge(listening.route());
     drop(tokio::spawn(observation::serve(socket, routes.merge(admin::routes(observed, refusals)))));
     Ok(())
-}
-
-/// Reloads each allow-list that came from a file when that file changes.
-fn watch_allow_lists(config: &Config, server_list: Option<Source>, node: &Observed, journal: &Journal) {
-    let client_list = config.allowed_clients_file.as_ref().map(|path| Source::Clients(path.into()));
-    let servers =
-        if let Part::Server(part) = &config.part { part.allowed.clone().map(List::Servers) } else { None };
-    for (source, peers) in
-        client_list.zip(config.client_list().map(List::Clients)).into_iter().chain(server_list.zip(servers))
-    {
-        let warn = warn_in(journal.clone());
-        drop(tokio::spawn(allow_list::watch(source, peers, node.clone(), warn)));
-    }
 }
 
 /// A function that logs its argument as a warning.

@@ -8,12 +8,12 @@ use clap::ArgMatches;
 use clap::parser::ValueSource;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds, PROXY};
+use zipnet_facts::variable::{ALLOWED_SERVERS, DESCRIPTOR, Holds, MAX_ABSENT, PROXY};
 use zipnet_link::config::descriptor::ClientSettings;
-use zipnet_link::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, is_path, is_plain_value};
+use zipnet_link::config::{Build, Config, ConfigError, PARAMETER_VARIABLES, Part, is_path, is_plain_value};
 use zipnet_transport::settings::{CONFIG, Origin, Sources, UnreadableFile, read_named_files};
 
-use crate::allow_list::Source;
+use crate::allow_list::{List, Source, Watched};
 use crate::flags::variables;
 
 /// Every value that was set.
@@ -70,13 +70,35 @@ impl Settings {
         self.0.other_folder()
     }
 
-    /// The file with the server allow-list. A flag or a variable cannot change while the process runs.
-    pub(crate) fn server_list(&self) -> Option<Source> {
+    /// The files that the node reloads.
+    pub(crate) fn watched(&self, config: &Config) -> Vec<Watched> {
+        let mut all = Vec::new();
+        if let Some((path, list)) = config.allowed_clients_file.as_ref().zip(config.client_list()) {
+            all.push(Watched { source: Source::Clients(path.into()), first: List::Clients(list) });
+        }
+        let Part::Server(part) = &config.part else { return all };
+        if let Some((source, servers)) = self.server_list().zip(part.allowed.clone()) {
+            all.push(Watched { source, first: List::Servers(servers) });
+        }
+        if let Some((path, most)) = self.file_with(MAX_ABSENT).zip(part.max_absent) {
+            all.push(Watched { source: Source::Absences(path), first: List::Absences(most) });
+        }
+        all
+    }
+
+    fn server_list(&self) -> Option<Source> {
         match self.0.values.get(ALLOWED_SERVERS)? {
             (value, _) if is_path(value) => Some(Source::Servers(value.into())),
+            _ => self.file_with(ALLOWED_SERVERS).map(Source::Settings),
+        }
+    }
+
+    /// The configuration file that has a setting. A flag or a variable cannot change while the process runs.
+    fn file_with(&self, name: &str) -> Option<PathBuf> {
+        match &self.0.values.get(name)?.1 {
             // A pipe can be read only once.
-            (_, Origin::File(path, _)) => path.is_file().then(|| Source::Settings(path.clone())),
-            (_, Origin::Credential(_) | Origin::Variable | Origin::Flag) => None,
+            Origin::File(path, _) => path.is_file().then(|| path.clone()),
+            Origin::Credential(_) | Origin::Variable | Origin::Flag => None,
         }
     }
 

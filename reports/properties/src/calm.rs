@@ -106,7 +106,7 @@ impl Property for Calm {
             Seen::Fault(Fault::DiskLost)
             | Seen::Fault(Fault::Deviates)
             | Seen::Setting(Setting::Manifest { .. })
-            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Setting(Setting::AllowedClients(_) | Setting::MaxAbsent(_))
             | Seen::Request(Request::TransferLeadership) => self.disturb(now, subject),
             Seen::Fact(Fact::HeaderDeclined { reason, .. }) if *reason != Refused::ForeignKey => {
                 self.interrupted = now

@@ -120,6 +120,7 @@ impl Model {
             (Step::Serves(log, registry), Machine::Aggregator(aggregator)) => aggregator.serve(log, registry),
             (Step::Allows(clients), Machine::Server(server)) => server.allow(clients),
             (Step::Pending(clients), Machine::Server(server)) => server.admit_pending(clients),
+            (Step::AllowsAbsent(most), Machine::Server(server)) => server.allow_absent(most),
             (Step::Allows(clients), Machine::Aggregator(aggregator)) => aggregator.allow(clients),
             (Step::Stated(pins), Machine::Aggregator(aggregator)) => aggregator.state(&pins.by_operator),
             (Step::Pinned(pins), Machine::Client(client)) => client.pin(pins),

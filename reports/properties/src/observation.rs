@@ -144,7 +144,10 @@ impl<'a> Seen<'a> {
     /// Whether a property receives this observation. Most observations are steps, which few properties need.
     pub(crate) fn is_for(self, follows_steps: bool) -> bool {
         follows_steps
-            || matches!(self, Self::Step(Step::Allows(_) | Step::Pending(_) | Step::Installed(..)))
+            || matches!(
+                self,
+                Self::Step(Step::Allows(_) | Step::Pending(_) | Step::AllowsAbsent(_) | Step::Installed(..))
+            )
             || !matches!(
                 self,
                 Self::Step(_)

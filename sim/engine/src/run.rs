@@ -183,7 +183,7 @@ impl<'a, S: Site> Run<'a, S> {
         (Processes::new(cluster, machines, effects, timeline, progress), faults)
     }
 
-    /// Once a deployment has a round, every server has bootstrap peers, and none starts a log unless it is told to.
+    /// Once a deployment has a round, it has no founder, and no server starts a log unless it is told to.
     fn finish_foundings(&mut self) {
         for home in 0..self.cluster.cast().deployments().len() {
             if self.scenario().is_as_created() && self.cluster.has_had_round(home) {

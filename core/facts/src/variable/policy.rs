@@ -140,6 +140,9 @@ pub enum Reload {
     Content,
     /// Like [`Self::Content`], and it also reloads a value other than a path from its `--config` file.
     ContentOrValue,
+    /// It reloads the value from its `--config` file, and a service gets it from its installation. Setting or unsetting
+    /// the variable needs a restart.
+    Value,
 }
 
 impl Reload {
@@ -218,6 +221,7 @@ mod tests {
             Reload::NextStart => "at the next start, which can wait",
             Reload::Content => "when its file changes",
             Reload::ContentOrValue => "when its file or the `--config` file changes",
+            Reload::Value => "when the `--config` file changes or is installed",
         };
         [recommended, &format!("{:?}", policy.scope).to_lowercase(), weakens, reload].join(" | ")
     }

@@ -8,6 +8,7 @@ use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::{get, post};
 use serde::{Deserialize, Serialize};
+use zipnet_core::server::MaxAbsent;
 use zipnet_facts::VARIABLES;
 use zipnet_facts::variable::{ADVERTISE, MAX_ABSENT, Origin, Reload};
 use zipnet_link::config::Config;
@@ -20,7 +21,7 @@ use crate::observation::json;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Started {
-    /// The variables that a description decides and that are not reloaded. An unset one is empty.
+    /// The values in force of the variables that a description decides, apart from lists. An unset one is empty.
     pub settings: BTreeMap<String, String>,
     /// The text of its descriptor.
     pub descriptor: Option<String>,
@@ -32,7 +33,7 @@ impl Started {
             let policy = variable.policy();
             matches!(
                 (policy.origin, policy.reload),
-                (Origin::Description | Origin::Membership, Reload::Restart)
+                (Origin::Description | Origin::Membership, Reload::Restart | Reload::Value)
             ) || variable.name == ADVERTISE
         });
         let settings = described
@@ -43,23 +44,38 @@ impl Started {
             .collect();
         Self { settings, descriptor: config.descriptor.as_ref().map(|descriptor| descriptor.text()) }
     }
+}
 
-    pub(crate) fn routes(self, handle: Handle) -> Router {
-        let shown = Arc::new(Mutex::new(self));
-        let changed = Arc::clone(&shown);
-        Router::new().route("/started", get(async move || json(&*lock(&shown)))).route(
-            "/max-absent",
-            post(async move |value: String| lock(&changed).allow_absent(&handle, value)),
-        )
+/// Shows [`Started`], and keeps it true when a server takes another `ZIPNET_MAX_ABSENT`.
+#[derive(Clone)]
+pub(crate) struct InForce {
+    shown: Arc<Mutex<Started>>,
+    handle: Handle,
+}
+
+impl InForce {
+    pub(crate) fn new(started: Started, handle: Handle) -> Self {
+        Self { shown: Arc::new(Mutex::new(started)), handle }
     }
 
-    /// Only a server that has started with the setting has the list that it needs.
-    fn allow_absent(&mut self, handle: &Handle, value: String) -> StatusCode {
-        let setting = self.settings.get_mut(MAX_ABSENT).filter(|former| !former.is_empty());
-        let Some(setting) = setting else { return StatusCode::CONFLICT };
-        let Ok(most) = value.parse() else { return StatusCode::CONFLICT };
-        handle.allow_absent(most);
-        *setting = value;
-        StatusCode::OK
+    pub(crate) fn routes(self) -> Router {
+        let shown = Arc::clone(&self.shown);
+        let order = async move |value: String| {
+            let is_taken = value.parse().is_ok_and(|most| self.allow_absent(most));
+            if is_taken { StatusCode::OK } else { StatusCode::CONFLICT }
+        };
+        Router::new()
+            .route("/started", get(async move || json(&*lock(&shown))))
+            .route("/max-absent", post(order))
+    }
+
+    /// Returns `false` unless the node has started with the setting, because only then has it the list that this needs.
+    pub(crate) fn allow_absent(&self, most: MaxAbsent) -> bool {
+        let mut shown = lock(&self.shown);
+        let setting = shown.settings.get_mut(MAX_ABSENT).filter(|former| !former.is_empty());
+        let Some(setting) = setting else { return false };
+        self.handle.allow_absent(most);
+        *setting = most.to_string();
+        true
     }
 }

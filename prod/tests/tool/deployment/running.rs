@@ -134,7 +134,7 @@ fn a_server_is_rotated_without_a_restart_and_no_statement_stops_the_rounds() {
 
     // A list that has disappeared does not open the committee.
     folder.edit("server-2/node.env", |text| text.replace("ZIPNET_ALLOWED_SERVERS", "#"));
-    nodes[4].wait_text("it is no longer set; the previous list remains in effect");
+    nodes[4].wait_text("it is no longer set; the previous value remains in effect");
     folder.ok("stop --wait --state-dir ./server-2/state");
     let mut restart = command("server", &variables([]));
     let refused =

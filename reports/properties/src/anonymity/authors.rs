@@ -32,15 +32,21 @@ pub(crate) fn allowed_absences(setting: MaxAbsent, listed: usize) -> usize {
 #[derive(Debug, Default)]
 pub(super) struct Promises(LiteMap<PeerId, Server>);
 
+/// The counted clients, and how many of them may be absent.
+#[derive(Clone, Debug)]
+struct Promise {
+    list: List,
+    max_absent: MaxAbsent,
+}
+
 #[derive(Debug)]
 struct Server {
-    max_absent: MaxAbsent,
-    /// The operator's newest list.
-    given: List,
-    /// The list in force. A newer one applies once the server has read it, and at the latest after its next signature.
-    list: List,
-    /// The newest headers that it has signed, each with the list in force then.
-    signed: VecDeque<(Digest, List)>,
+    /// The operator's newest one.
+    given: Promise,
+    /// A newer one applies once the server has read it, and at the latest after its next signature.
+    in_force: Promise,
+    /// The newest headers that it has signed, each with the promise in force then.
+    signed: VecDeque<(Digest, Promise)>,
 }
 
 impl Promises {
@@ -51,25 +57,27 @@ impl Promises {
             if let (Part::Server(part), Some(list)) = (&config.part, &config.allowed_clients)
                 && let Some(max_absent) = part.max_absent
             {
-                let (given, list) = (Arc::clone(list), Arc::clone(list));
-                self.0.insert(peer, Server { max_absent, given, list, signed: VecDeque::new() });
+                let given = Promise { list: Arc::clone(list), max_absent };
+                self.0.insert(peer, Server { in_force: given.clone(), given, signed: VecDeque::new() });
             }
         }
         let Some(server) = self.0.get_mut(&peer) else { return };
         match seen {
-            Seen::Setting(Setting::AllowedClients(list)) => server.given = Arc::new(list.clone()),
-            Seen::Step(Step::Allows(list)) => server.list = Arc::new(list.clone()),
+            Seen::Setting(Setting::AllowedClients(list)) => server.given.list = Arc::new(list.clone()),
+            Seen::Setting(Setting::MaxAbsent(most)) => server.given.max_absent = most,
+            Seen::Step(Step::Allows(list)) => server.in_force.list = Arc::new(list.clone()),
+            Seen::Step(Step::AllowsAbsent(most)) => server.in_force.max_absent = most,
             Seen::Step(Step::Took { effects, .. }) => {
                 for effect in effects.iter() {
                     if let Effect::Work(Job::SignHeader { header, .. }) = effect
                         && server.signed.iter().all(|(known, _)| known != header)
                     {
-                        let mut next = Arc::clone(&server.given);
-                        newcomers()
-                            .into_iter()
-                            .for_each(|client| _ = Arc::make_mut(&mut next).insert(client));
-                        let list = core::mem::replace(&mut server.list, next);
-                        server.signed.push_front((*header, list));
+                        let mut next = server.given.clone();
+                        for client in newcomers() {
+                            Arc::make_mut(&mut next.list).insert(client);
+                        }
+                        let promise = core::mem::replace(&mut server.in_force, next);
+                        server.signed.push_front((*header, promise));
                         server.signed.truncate(HEADERS_MAX);
                     }
                 }
@@ -81,8 +89,8 @@ impl Promises {
     /// The list with which a server has signed a header, and how many of those clients may be absent.
     fn of(&self, server: &PeerId, header: &Digest) -> Option<(&List, usize)> {
         let server = self.0.get(server)?;
-        let (_, list) = server.signed.iter().find(|(known, _)| known == header)?;
-        Some((list, allowed_absences(server.max_absent, list.len())))
+        let (_, Promise { list, max_absent }) = server.signed.iter().find(|(known, _)| known == header)?;
+        Some((list, allowed_absences(*max_absent, list.len())))
     }
 }
 
@@ -186,6 +194,17 @@ mod tests {
         sign(&mut judge, 3);
         judge.partial("server-1", 2, &FIVE[..3]).expect("the server had not read the longer list");
         judge.partial("server-1", 3, &FIVE[..3]).expect_err("it has had a whole round for that");
+    }
+
+    #[test]
+    fn fewer_absences_apply_without_a_restart() {
+        let mut judge = judge();
+        judge.see("server-1", Seen::Setting(Setting::MaxAbsent(MaxAbsent::Clients(0)))).unwrap();
+        sign(&mut judge, 1);
+        sign(&mut judge, 2);
+        judge.partial("server-1", 1, &FIVE[..3]).expect("the server had not read the setting");
+        let said = judge.partial("server-1", 2, &FIVE[..3]).unwrap_err();
+        assert!(said.ends_with("but allows only 0"), "{said}");
     }
 
     #[test]

@@ -31,7 +31,7 @@ impl Overlap {
             | Seen::Killed
             | Seen::Exited { .. }
             | Seen::Fault(Fault::Deviates)
-            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Setting(Setting::AllowedClients(_) | Setting::MaxAbsent(_))
             | Seen::Request(Request::Approve(_))
             | Seen::Request(Request::Statement(_)) => self.begin(now, has_fault),
             Seen::Fault(Fault::Changed { over: true })

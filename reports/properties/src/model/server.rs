@@ -7,7 +7,7 @@ use litemap::LiteMap;
 use zipnet_core::committee::{Abandonment, Transition};
 use zipnet_core::crypto::pad::PadParty;
 use zipnet_core::machine::{self, Done, Effect, Job, Report};
-use zipnet_core::server::{Clock, Config, Input, Pace};
+use zipnet_core::server::{Clock, Config, Input, MaxAbsent, Pace};
 use zipnet_core::signatures::countersign::Topic;
 use zipnet_core::step::{self, Step};
 use zipnet_core::types::id::{Digest, Epoch, LogId, PeerId, Role, Round};
@@ -171,6 +171,11 @@ impl Server {
 
     pub(super) fn allow(&mut self, clients: &BTreeSet<PeerId>) {
         self.told.allowed = Some(clients.clone());
+        self.hurry_signature();
+    }
+
+    pub(super) fn allow_absent(&mut self, most: MaxAbsent) {
+        self.config.max_absent = Some(most);
         self.hurry_signature();
     }
 

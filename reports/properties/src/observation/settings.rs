@@ -3,6 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeSet;
 
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Config;
@@ -55,6 +56,8 @@ pub enum Setting<'a> {
     AllowedClients(&'a BTreeSet<PeerId>),
     /// That operator has also accepted these pending clients. It follows every [`Setting::AllowedClients`].
     AcceptedClients(&'a BTreeSet<PeerId>),
+    /// The operator of a running server allows this many absences from now on.
+    MaxAbsent(MaxAbsent),
     /// How long the network takes without a fault.
     Network {
         /// The 99th percentile of the latency.

@@ -150,7 +150,7 @@ impl Attendance {
             _ if seen.is_fault_change() => true,
             Seen::Killed
             | Seen::Exited { .. }
-            | Seen::Setting(Setting::AllowedClients(_))
+            | Seen::Setting(Setting::AllowedClients(_) | Setting::MaxAbsent(_))
             | Seen::Request(Request::Refuse)
             | Seen::Step(Step::Took { input: Input::Server(server::Input::Refuse { .. }), .. })
             | Seen::Fact(Fact::Departing | Fact::Challenged { .. }) => true,

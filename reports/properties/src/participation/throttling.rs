@@ -210,7 +210,7 @@ const fn is_disturbance(seen: Seen<'_>) -> bool {
             Seen::Started(_)
                 | Seen::Killed
                 | Seen::Exited { .. }
-                | Seen::Setting(Setting::AllowedClients(_))
+                | Seen::Setting(Setting::AllowedClients(_) | Setting::MaxAbsent(_))
                 | Seen::Setting(Setting::Manifest { .. })
                 | Seen::Step(Step::Took { input: Input::Server(server::Input::Refuse { .. }), .. })
                 | Seen::Fact(Fact::Departing | Fact::EvidenceRejected { .. })

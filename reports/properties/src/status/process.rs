@@ -157,6 +157,7 @@ impl Process {
             Seen::Step(Step::Allows(list)) => {
                 (self.listed_clients, self.reported_at) = (Some(list.len()), now)
             }
+            Seen::Step(Step::AllowsAbsent(_)) => self.reported_at = now,
             Seen::Step(Step::Pending(list)) => {
                 self.pending_clients = list.len();
                 self.has_had_pending |= !list.is_empty();

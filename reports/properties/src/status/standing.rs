@@ -90,7 +90,9 @@ impl Truth {
                 self.change(now);
             }
             _ if seen.is_fault_change() => self.change(now),
-            Seen::Request(Request::Approve(_)) | Seen::Step(Step::Allows(_)) => self.change(now),
+            Seen::Request(Request::Approve(_)) | Seen::Step(Step::Allows(_) | Step::AllowsAbsent(_)) => {
+                self.change(now)
+            }
             Seen::Fact(Fact::ClientBarred { .. }) if self.barred.insert(subject.peer) => {
                 self.changed_at = now
             }

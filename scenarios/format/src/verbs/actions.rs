@@ -148,6 +148,8 @@ verbs! {
         ///
         /// A TDX guest ignores a change to a variable that its image measures.
         ///
+        /// A running server takes another value of `ZIPNET_MAX_ABSENT` at once, unless it is a guest.
+        ///
         /// ```toml
         /// do.set-env = { node = "server:all", env = { ZIPNET_ROUND_PERIOD = "5s" } }
         /// ```

@@ -1,6 +1,6 @@
-//! Changes the variables with which nodes start.
+//! Changes the variables of nodes.
 
-use zipnet_facts::variable::BOOTSTRAP;
+use zipnet_facts::variable::{BOOTSTRAP, MAX_ABSENT};
 use zipnet_scenarios_format::env::Env;
 use zipnet_scenarios_format::node::Nodes;
 
@@ -16,8 +16,19 @@ pub(super) async fn set_env<S: Site>(run: &mut Run<'_, S>, nodes: &Nodes, env: &
     for node in select::nodes(run, nodes, Purpose::Configure).await? {
         effects.push(run.effect_of().variables(node, env));
         write(run, node, env);
+        if env.get(MAX_ABSENT).is_some() {
+            reload_max_absent(run, node);
+        }
     }
     Ok(Effect::any(effects))
+}
+
+fn reload_max_absent<S: Site>(run: &mut Run<'_, S>, node: NodeId) {
+    let cast = run.cluster.cast();
+    let Ok(most) = cast.settings(node)[MAX_ABSENT].parse() else { return };
+    if cast.reloads(node, MAX_ABSENT) && run.site().allow_absent(node, most) {
+        run.cluster.cast_mut().note_reload(node, MAX_ABSENT);
+    }
 }
 
 /// Sets variables that the node keeps.

@@ -3,7 +3,7 @@
 use core::fmt;
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_facts::variable::HISTORY_DAYS;
+use zipnet_facts::variable::{HISTORY_DAYS, MAX_ABSENT};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Deployment;
@@ -47,6 +47,8 @@ pub(super) enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Given {
     Descriptor,
+    /// The servers have `ZIPNET_MAX_ABSENT`.
+    MaxAbsent,
     Relays,
     Standby,
     Byzantine,
@@ -96,11 +98,17 @@ impl Instance {
     pub(super) fn has(&self, given: Given) -> bool {
         match given {
             Given::Descriptor => !self.operators.is_empty(),
+            Given::MaxAbsent => !self.max_absent().is_empty(),
             Given::Relays => !self.all(Kind::Relay).is_empty(),
             Given::Standby => self.all(Kind::Aggregator).len() > 1,
             Given::Byzantine => self.threats.byzantine,
             Given::Tampering => self.threats.tampering,
         }
+    }
+
+    /// The value that the servers begin with, which may be empty.
+    pub(super) fn max_absent(&self) -> String {
+        self.topology.env_of(Role::Server).get(MAX_ABSENT).unwrap_or_default().to_owned()
     }
 
     pub(super) fn is(&self, node: Node, kind: Kind) -> bool {

@@ -168,7 +168,8 @@ impl Procedure {
             self.release_servers();
         }
 
-        let template = ABBREVIATIONS.iter().fold(template.to_owned(), |text, (short, long)| {
+        let template = template.replace("FIRST_MAX_ABSENT", &self.instance.max_absent());
+        let template = ABBREVIATIONS.iter().fold(template, |text, (short, long)| {
             template::draw(&text, &mut self.random).replace(short, long)
         });
         let subsets = self.random.fork(&format!("subsets {}", self.steps.len()));

@@ -1,10 +1,11 @@
 //! Everything that a generated procedure can do. `template` explains the notation, and `instance` the placeholders.
 //!
-//! `START`, `STOP`, `CRASH` and `RESTART` stand for that action on the row's node.
+//! `START`, `STOP`, `CRASH` and `RESTART` stand for that action on the row's node, and `FIRST_MAX_ABSENT` for the
+//! servers' setting in the topology.
 
 use zipnet_sim_world::random::Random;
 
-use super::instance::Given::{Byzantine, Descriptor, Relays, Standby, Tampering};
+use super::instance::Given::{Byzantine, Descriptor, MaxAbsent, Relays, Standby, Tampering};
 use super::instance::Kind::{
     Aggregator, Any, Archive, Client, Founder, Guest, Member, Reader, Relay, Resuming, Server,
 };
@@ -50,6 +51,10 @@ pub(super) const ROWS: &[Row] = &[
     // Disks.
     Row::does("new-disk", &[Aggregator, Relay, Client], "CRASH; wipe = { node = $node }").down_until("START"),
     Row::does("new-server-disk", &[Server], "CRASH; wipe = { node = $node }").down_until("START").costing_a_vote(),
+    Row::does("founder-disk", &[Server],
+        "CRASH; wipe = { node = $node }; set-env = { node = $node, env = { ZIPNET_FOUNDER = 'true' } }")
+        .down_until("START; set-env = { node = $node, env = { ZIPNET_FOUNDER = '' } }")
+        .given(&[Descriptor]).costing_a_vote(),
     Row::does("full-disk", &[Aggregator, Member], "disk = { node = $node, state = 'full' }")
         .until("disk = { node = $node, state = 'sound' }").holding(Part("disk")).weight(3),
     Row::does("failed-disk", &[Server],
@@ -84,6 +89,10 @@ pub(super) const ROWS: &[Row] = &[
     Row::does("pending", &[Client],
         "allow-clients = { node = <$keepers|$some_keepers>, clients = $other_clients, <pending|accepted> = $node }")
         .until(LIST_ALL_CLIENTS).holding(Shared("lists")).given(&[Descriptor]).weight(3),
+    Row::does("absences", &[Server],
+        "set-env = { node = <$node|$servers>, env = { ZIPNET_MAX_ABSENT = '<0|1|34%|50%>' } }")
+        .until("set-env = { node = 'server:all', env = { ZIPNET_MAX_ABSENT = 'FIRST_MAX_ABSENT' } }")
+        .holding(Shared("absences")).given(&[MaxAbsent]).weight(3),
     Row::does("refuse", &[Server], "refuse = { node = $node, client = $other }").with(&[Client])
         .ending(Needs::Process, "refuse = { node = $node, client = $other, withdraw = true }"),
     Row::does("new-key", &[Client], "STOP").down_until(

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    BOOTSTRAP, HISTORY_DAYS, Holds, INSTANCE, KEY_LIFETIME, MIN_PARTICIPANTS, Policy, RELAY_OF, RELAYS,
-    Reload, Scope, TEST_SWITCH,
+    BOOTSTRAP, FOUNDER, HISTORY_DAYS, Holds, INSTANCE, KEY_LIFETIME, MIN_PARTICIPANTS, Policy, RELAY_OF,
+    RELAYS, Reload, Scope, TEST_SWITCH,
 };
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
@@ -38,7 +38,7 @@ pub struct Cast {
     pub images: Images,
     /// Set if the scenario is hardened.
     hardening: Option<Hardening>,
-    /// By deployment: the server that has no bootstrap peers, and so starts a log if its disk is empty.
+    /// By deployment: the server that starts a log if its disk is empty. It is a founder, or has no bootstrap peers.
     log_starters: Vec<Option<NodeId>>,
 }
 
@@ -59,7 +59,7 @@ pub struct Member {
     pub(crate) former_peers: BTreeSet<PeerId>,
     /// The variables as the scenario writes them.
     env: BTreeMap<&'static str, String>,
-    /// The variables with which its latest process started.
+    /// The variables that its latest process has read.
     started_with: BTreeMap<&'static str, String>,
     /// Its variables and its identity before a `try-start`.
     before_trial: Option<(BTreeMap<&'static str, String>, PeerId)>,
@@ -322,6 +322,18 @@ impl Cast {
         self.get_mut(node).env.insert(name, value.to_owned());
     }
 
+    /// Whether the latest process of a node can take another value of a variable. A guest has its settings from its boot.
+    pub(crate) fn reloads(&self, node: NodeId, name: &str) -> bool {
+        let is_set = self.get(node).started_with.get(name).is_some_and(|value| !value.is_empty());
+        Policy::of(name).reload == Reload::Value && is_set && !self.images.is_guest(node)
+    }
+
+    /// Records that the running process has taken the present value of a variable.
+    pub(crate) fn note_reload(&mut self, node: NodeId, name: &'static str) {
+        let Member { env, started_with, .. } = self.get_mut(node);
+        started_with.insert(name, env[name].clone());
+    }
+
     /// The variables of a node as the scenario writes them.
     pub(crate) fn settings(&self, node: NodeId) -> &BTreeMap<&'static str, String> {
         &self.get(node).env
@@ -443,8 +455,10 @@ impl Cast {
             // The descriptor has the addresses.
             Hint::Default if self.is_hardened() && member.role == Role::Client || is_recommended_relay => {}
             Hint::Default if unset(&env, "ZIPNET_BOOTSTRAP") => {
+                if self.is_founder(node) {
+                    env.entry(FOUNDER.to_owned()).or_insert_with(|| true.to_string());
+                }
                 let first = self.default_bootstrap(node);
-                // The first server has no bootstrap peers, so the variable is not set for it.
                 if !first.is_empty() {
                     env.insert("ZIPNET_BOOTSTRAP".to_owned(), self.printed(&first, address));
                 }
@@ -472,10 +486,15 @@ impl Cast {
 
     pub(crate) fn default_bootstrap(&self, node: NodeId) -> Vec<NodeId> {
         let starter = self.log_starters[self.get(node).home];
-        if starter == Some(node) {
+        if starter == Some(node) && !self.is_founder(node) {
             return Vec::new();
         }
         self.recommended_bootstrap(node).unwrap_or_else(|| starter.into_iter().collect())
+    }
+
+    /// Whether a server starts the log as the first one of a created deployment does, once the others are linked.
+    fn is_founder(&self, node: NodeId) -> bool {
+        self.has_founder() && self.log_starters[self.get(node).home] == Some(node)
     }
 
     /// Chooses the server that starts a deployment's log. With `None`, none does.

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeSet;
 
 use zipnet_core::machine::RequestId;
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::ClientList;
 
@@ -107,6 +108,9 @@ pub trait Processes {
     /// # Errors
     /// If a file cannot be written.
     fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop>;
+
+    /// Gives a running server another `ZIPNET_MAX_ABSENT`, as an installation does. Returns whether it has taken that.
+    fn allow_absent(&mut self, server: NodeId, most: MaxAbsent) -> bool;
 
     /// Asks the server `asked` to retire itself, or to declare another one dead, with the tool's own checks before it.
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired>;

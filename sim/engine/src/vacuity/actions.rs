@@ -354,6 +354,7 @@ impl<'r, S: Site> ActionEffects<'r, S> {
         let is_list = matches!(holds(name), Some(Holds::Peer | Holds::Peers));
         let is_preset = is_first && cast.deployment(node).env_of(cast.get(node).role).get(name).is_none();
         let needs_edit = is_list && (is_preset || self.changes_peers());
+        let is_reloaded = cast.reloads(node, name) && !value.is_empty();
 
         let has_own_peers =
             self.machines.of(node).bootstrap.as_ref().is_some_and(|hint| *hint != Hint::Default);
@@ -364,7 +365,7 @@ impl<'r, S: Site> ActionEffects<'r, S> {
         }
 
         // Bootstrap peers are kept up to date in case the node restarts.
-        let is_complete = name == BOOTSTRAP && self.cluster.is_up(node);
+        let is_complete = (name == BOOTSTRAP || is_reloaded) && self.cluster.is_up(node);
         if is_complete { Effect::Had } else { Effect::awaiting(Trigger::Start, node, name) }
     }
 

@@ -7,6 +7,7 @@ use futures_channel::oneshot;
 use futures_util::future::join_all;
 use openraft_rt::AsyncRuntime;
 use zipnet_core::machine::RequestId;
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::ClientList;
 use zipnet_link::connection::transport::Address;
@@ -251,6 +252,16 @@ impl Processes for Machines {
             handle.allow_servers(servers);
         }
         Ok(())
+    }
+
+    fn allow_absent(&mut self, server: NodeId, most: MaxAbsent) -> bool {
+        let Some(handle) = &self.get(server).handle else { return false };
+        if self.collector.installed(|it| it.runs_previous(server)).unwrap_or(false) {
+            return false;
+        }
+        self.collector.look(server, self.simulation.now(), Seen::Setting(Setting::MaxAbsent(most)));
+        handle.allow_absent(most);
+        true
     }
 
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {

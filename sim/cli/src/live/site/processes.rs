@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use serde::Deserialize;
 use zipnet_core::machine::RequestId;
+use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Fact;
 use zipnet_link::config::ClientList;
@@ -151,6 +152,11 @@ impl Processes for Machines<'_> {
         let list = Vec::from_iter(servers.iter().map(PeerId::to_string)).join(",");
         self.put_server_list(node, &list).map_err(|reason| broken("write an allow-list", &reason))?;
         self.show(node, Seen::Setting(Setting::AllowedServers(&servers)))
+    }
+
+    fn allow_absent(&mut self, server: NodeId, most: MaxAbsent) -> bool {
+        let answer = self.ask(server, "/max-absent", Some(most.to_string().as_bytes()));
+        answer.is_some_and(|answer| answer.status == 200)
     }
 
     async fn retire(&mut self, asked: NodeId, dead: Option<PeerId>) -> Later<Retired> {

@@ -62,7 +62,7 @@ pub(super) struct Hardening {
     /// `sim/tests/recommended.rs` compares them with what `zipnet deployment create` writes.
     is_recommended: bool,
     /// Whether descriptors require all operators by default, and not a majority.
-    requires_all_operators: bool,
+    is_as_created: bool,
     /// Whether they are public and leave the round period to the servers, as in release 0.1.4.
     is_of_old_release: bool,
     /// The client allow-lists that steps have replaced, by the node that has the file.
@@ -100,7 +100,7 @@ impl Cast {
     pub(super) fn harden(&mut self, scenario: &Scenario) {
         let mut hardening = Hardening {
             is_recommended: scenario.recommended.is_some(),
-            requires_all_operators: scenario.is_as_created(),
+            is_as_created: scenario.is_as_created(),
             is_of_old_release: false,
             floors: scenario.deployed_floors(),
             exact_lists: scenario.exact_lists,
@@ -167,6 +167,11 @@ impl Cast {
 
     pub(super) fn is_recommended(&self) -> bool {
         self.hardening.as_ref().is_some_and(|hardening| hardening.is_recommended)
+    }
+
+    /// Whether the first server is a founder, as with this release's commands.
+    pub(super) fn has_founder(&self) -> bool {
+        self.hardening.as_ref().is_some_and(|it| it.is_as_created && !it.is_of_old_release)
     }
 
     /// Writes descriptors as a group has them that comes from release 0.1.4: public, and without the round period.
@@ -340,7 +345,7 @@ impl Cast {
         let small = |floor: u64| u32::try_from(floor).ok();
         let operators = self.first_statements_of(home, operators).count() as u64;
         let servers = self.founders(home, Role::Server).count() as u64;
-        let requires_all = self.hardening.as_ref().is_some_and(|hardening| hardening.requires_all_operators);
+        let requires_all = self.hardening.as_ref().is_some_and(|hardening| hardening.is_as_created);
         let default = if requires_all { operators } else { operators / 2 + 1 };
         let min_operators = small(floors.operators.map_or(default, |floor| floor.get().min(operators)));
         let majority = (!self.is_recommended()).then_some(servers / 2 + 1);
