@@ -329,6 +329,15 @@ impl Status {
         (self.role == Role::Server.name() || has_header).then_some(self.min_participants)
     }
 
+    /// The same floor in words. Clients that do not count must not make it look as if it were met.
+    #[must_use]
+    pub fn floor_in_words(&self) -> Option<String> {
+        let floor = self.known_floor()?;
+        let uncounted =
+            if self.pending_clients.is_empty() { "" } else { ", without bots and pending members" };
+        Some(format!("a round needs {floor}{uncounted}"))
+    }
+
     /// Whether the node is [ready](Self::ready).
     ///
     /// # Errors

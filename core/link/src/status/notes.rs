@@ -92,8 +92,8 @@ fn of_server(view: &ServerView, notes: &mut Notes) {
     if pending > 0 {
         let present = view.admission.pending.values().filter(|is_present| **is_present).count();
         let text = format!(
-            "{present} of {pending} pending clients took part in the last round. They do not count toward this \
-             server's floor. One that its operator has accepted counts after {ACTIVE_ROUNDS} rounds in a row"
+            "{present} of {pending} bots and pending members took part in the last round. They do not count toward \
+             this server's floor. An accepted member counts after {ACTIVE_ROUNDS} rounds in a row"
         );
         notes.add("clients-pending", &[], text);
     }

@@ -29,8 +29,7 @@ impl fmt::Display for Status {
         }
         // A client knows neither the number of clients nor the participant floor.
         if self.role == Role::Server.name() || self.role == Role::Aggregator.name() {
-            let floor =
-                self.known_floor().map(|floor| format!(" (a round needs {floor})")).unwrap_or_default();
+            let floor = self.floor_in_words().map(|floor| format!(" ({floor})")).unwrap_or_default();
             row("clients", &format!("{}{floor}", self.clients))?;
         }
         if !self.refusals.is_empty() {

@@ -61,7 +61,7 @@ fn facts(view: &View, status: &Status) -> Html {
         .finalized_age_s
         .map_or_else(|| "since this node started".to_owned(), |age| format!("{age} s ago"));
     let participants = status.finalized_participants.map_or_else(none, |count| count.to_string());
-    let floor = status.known_floor().map(|floor| format!("a round needs {floor}")).unwrap_or_default();
+    let floor = status.floor_in_words().unwrap_or_default();
     let sizes = match view.common().params.code() {
         Some(code) => format!("up to {} bytes", code.max_message_bytes()),
         None => format!("{} × {} bytes", view.common().params.num_slots(), view.common().params.slot_bytes()),

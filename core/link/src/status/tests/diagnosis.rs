@@ -275,7 +275,7 @@ fn a_sentence_has_a_detail_only_if_it_applies() {
         ("check that the list is complete", listing(1), listing(2)),
         ("and 1 more", absent(17), absent(16)),
         ("which 2 decline", edit!(absent(1), aggregator.declines = vec![(Refused::TooMany, 2)]), absent(1)),
-        ("1 of 3 pending", pending(&[100]), pending(&[100, 101])),
+        ("1 of 3 bots and pending", pending(&[100]), pending(&[100, 101])),
         ("but not here", edit!(healthy(), with_client_list = peers(&[2])), healthy()),
     ] {
         for (view, applies) in [(with, true), (without, false)] {
