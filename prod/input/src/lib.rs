@@ -62,6 +62,7 @@ pub fn text(path: &Path, limit: u64) -> io::Result<String> {
     Ok(decode(&bytes(path, limit)?).map_err(invalid)?.into_owned())
 }
 
-fn invalid(reason: impl ToString) -> io::Error {
+/// The error for content that cannot be used.
+pub fn invalid(reason: impl ToString) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }

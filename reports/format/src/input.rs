@@ -11,6 +11,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
 use serde_json::error::Category;
 use zipnet_facts::text::decode;
+use zipnet_input::invalid;
 pub use zipnet_input::{MIB, text};
 
 /// The longest line that [`lines`] accepts.
@@ -61,10 +62,6 @@ fn line(from: &mut impl BufRead) -> io::Result<Option<String>> {
         1..=LINE_BYTES_MAX => Ok(Some(decode(&bytes).map_err(invalid)?.trim_ascii().to_owned())),
         _ => Err(invalid(format!("it is longer than the limit of {} MiB", LINE_BYTES_MAX / MIB))),
     }
-}
-
-fn invalid(reason: impl ToString) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason.to_string())
 }
 
 #[cfg(test)]
