@@ -49,7 +49,7 @@ fn the_upgrade_only_moves_the_metrics() {
         let metrics = before.lines().find(|line| line.starts_with("ZIPNET_METRICS=")).unwrap();
         assert_eq!(folders.read(&file), before.replace(metrics, &metrics.replace(":4", ":14")));
     }
-    folders.zipnet("deployment check dave").assert_code(0).assert_stdout("Nothing needs to change");
+    folders.zipnet("deployment check dave").assert_code(3).assert_stdout("No file changes");
     let checked = folders.zipnet("deployment check bob");
     checked.assert_code(1).assert_stdout("No file changes").assert_stdout("Anybody can read this instance");
 
@@ -64,7 +64,7 @@ fn the_upgrade_only_moves_the_metrics() {
 #[test]
 fn a_merge_leads_to_the_revision_that_the_release_offers() {
     let folders = Folders::unpack(STORED);
-    folders.zipnet("deployment apply carol alice/deployment.toml").assert_code(0);
+    folders.zipnet("deployment apply carol alice/deployment.toml --force").assert_code(0);
 
     for file in ["deployment.toml", "descriptor.json", "server/allowed-clients"] {
         assert_eq!(folders.read(&format!("carol/{file}")), stored(&format!("alice/{file}")), "{file}");

@@ -211,7 +211,7 @@ fn the_higher_of_the_two_floors_applies() {
     folder.refuses("deployment set ./ --max-absent 21%", "max_absent: 20% -> 21%");
     let unwrapped = |text: String| Vec::from_iter(text.split_whitespace()).join(" ");
     let lowered = unwrapped(printed("deployment set ./ --max-absent 1 --force --dry-run"));
-    assert!(lowered.contains("use `zipnet wait leader` instead"), "{lowered}");
+    assert!(lowered.contains("No restart is needed") && !lowered.contains("Rounds pause"), "{lowered}");
     let shortened = unwrapped(printed("deployment remove ./ client-2 --dry-run"));
     assert!(shortened.contains("hides among 3 clients instead of 4"), "{shortened}");
     folder.refuses("deployment set ./ --send-delay 0", "send_delay: 1 -> 0");

@@ -477,7 +477,7 @@ fn a_removal_can_be_taken_without_a_weaker_setting() {
     ["allowed-clients", "descriptor.json"]
         .iter()
         .for_each(|it| fs::remove_file(world.file(&format!("o1/server/{it}"))).unwrap());
-    assert!(world.must(1, "apply o1 o0/deployment.toml --keep-settings").contains("drops 1 client"));
+    assert!(world.must(1, "apply o1 o0/deployment.toml --keep-settings --force").contains("drops 1 client"));
     assert_eq!(world.settings("o1/server")["KEY_LIFETIME"], "15m");
 }
 

@@ -94,6 +94,29 @@ fn a_newcomer_counts_where_it_is_accepted_once_it_takes_part_and_no_lost_disk_un
 }
 
 #[test]
+fn a_file_that_removes_a_member_and_a_name_to_count_are_shown_first() {
+    let world = on_loopback();
+    let dana = world.request("dana", "client");
+    world.must(0, "add o0 client --request dana.request");
+    world.must(0, "remove o0 m5");
+
+    let shown = world.answer("apply o1 o0/deployment.toml", "yes no");
+    assert!(
+        shown.contains("This removes members that count for your server's floor. Apply this?"),
+        "{shown}"
+    );
+    let shown = world.answer(&format!("count o1 {dana}"), "yes");
+    assert!(shown.contains(&format!("{dana} Have they told you these ids?")), "{shown}");
+}
+
+#[test]
+fn a_server_that_joins_an_aggregators_folder_shows_whom_it_will_count() {
+    let world = on_loopback();
+    let shown = world.answer("add g server new.test:1 --key k0", "yes");
+    assert!(shown.contains("Your server will count these members") && shown.contains(&world.id("m0/client")));
+}
+
+#[test]
 fn offers_are_declined_singly_and_judged_together() {
     let world = on_loopback();
     let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));

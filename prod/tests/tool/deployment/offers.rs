@@ -83,6 +83,7 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
     until_fits("the aggregator's note", status, |status| status.contains("change-offered"));
 
     let before = world.read("o1/deployment.toml");
+    assert!(!world.must(0, "apply o1").contains("--yes"));
     let shown = world.attempt(0, "apply o1 --from server-1").unwrap_err();
     for part in ["offered by server-1", &world.id("o0/server"), &removed, "pass --yes"] {
         assert!(shown.contains(part), "`{part}` is not in: {shown}");
@@ -105,6 +106,32 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
     assert!(!world.until_says("check o0", "server-3: unknown at present"));
     assert!(world.attempt(0, "apply o0 --from server-3").unwrap_err().contains("down or unreachable"));
     assert!(world.attempt(0, "apply o0 --from aggregator-1").unwrap_err().contains("is not a server"));
+}
+
+#[test]
+fn a_script_takes_no_name_and_no_removal_of_a_counted_member() {
+    let world = on_loopback();
+    let _nodes = NODES.map(|(folder, node)| start(&world.path.join(folder), node, &[]));
+    let carol = world.request("carol", "client");
+    world.must(0, "add o0 client --request carol.request");
+    world.until_says("apply o1", "--from server-1 --yes");
+    world.must(0, &format!("apply o1 --from server-1 --yes --accept {carol}"));
+    assert!(world.attempt(0, "count o1 carol").is_err());
+
+    // The description's floor is 5 before and after, but the server may count carol by now.
+    world.must(0, "remove o0 carol");
+    assert!(!world.until_says("apply o1 --from server-1 --yes", "lowers your server's floor"));
+}
+
+#[test]
+fn a_server_keeps_the_absences_of_its_flag() {
+    let world = on_loopback();
+    let _node = start(&world.path.join("o1"), "server", &[("ZIPNET_MAX_ABSENT", "0")]);
+    let status = || world.run("status --format json --state-dir ./o1/server/state");
+    until_fits("its start", status, |status| status.code == 0);
+
+    assert!(world.must(0, "set o1 --max-absent 17%").contains("Restart your server"));
+    assert_eq!(status().json()["max_absent"], 0);
 }
 
 #[test]
@@ -247,6 +274,9 @@ fn a_lost_key_is_replaced_by_a_pending_one() {
     assert!(world.attempt(0, "remove o0 m4 server-2").unwrap_err().contains("on its own"));
 
     world.must(0, "rotate o0 m5 --request again.request");
+    let refusal = world.attempt(1, "apply o1 o0/deployment.toml").unwrap_err();
+    assert!(refusal.contains("removes members that count for your server's floor: m5"), "{refusal}");
+    assert!(world.must(1, "remove o1 m5 --force").contains("members: without m5"));
     world.must(1, "apply o1 o0/deployment.toml");
     for (name, mark) in [("o0", "accepted"), ("o1", "pending")] {
         let list = world.read(&format!("{name}/server/allowed-clients"));

@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     /// Consider only what this server offers to your running node.
     #[arg(long, value_name = "SERVER")]
     pub(super) from: Option<String>,
-    /// Do not ask, whatever is offered by now.
+    /// Do not ask, whatever is offered by now; takes no names, and nothing that lowers your floor.
     #[arg(long, requires = "from", conflicts_with = "force")]
     pub(super) yes: bool,
     /// Let these pending members count for your floor once they take part, without asking.
@@ -176,17 +176,13 @@ async fn take_offer(
         );
     }
 
-    for line in particulars::lines(&before, &deployment.next) {
+    let known = member_names::all(&deployment.files)?;
+    for line in particulars::lines(&before, &deployment.next, &known) {
         deployment.report.note(SOURCE, &terminal::one_line(&line));
     }
-    let known = member_names::all(&deployment.files)?;
-    for member in before.beyond(&deployment.next, Kind::Client) {
-        known
-            .get(&member)
-            .inspect(|name| deployment.report.note(SOURCE, &format!("removes {name:?}, who is {member}")));
-    }
 
-    if deployment.has_server() {
+    // Later commands take a name for its id, so a person must have seen the two together.
+    if deployment.has_server() && !arguments.yes {
         naming::receive(deployment, &names.members, SOURCE)?;
         deployment.claimed_bots = names.bots;
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zipnet_core::types::id::Digest;
+use zipnet_core::types::id::{Digest, PeerId};
 use zipnet_process::terminal;
 
 use super::apply::{self, Sender};
@@ -15,12 +15,15 @@ use super::{
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::rules::description::file;
+use crate::tool::deployment::rules::node::Kind;
 use crate::tool::deployment::rules::plan::Step;
 use crate::tool::deployment::rules::plan::pauses::Cause;
 use crate::tool::deployment::rules::plan::risk::{self, Consent, Refusal, Risk};
 use crate::tool::deployment::rules::traffic;
 use crate::tool::words::fill;
 use crate::tool::writes::Files;
+
+const REMOVES_COUNTED: &str = "removes members that count for your server's floor";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Change {
@@ -79,6 +82,22 @@ struct Pass<'a> {
 /// The operator has answered no.
 struct Declined;
 
+/// What the operator is asked about, besides the risks.
+#[derive(Default)]
+struct Questions {
+    /// The whole change, with words on where it comes from.
+    source: Option<String>,
+    /// The members that are to count at once.
+    counted: Vec<PeerId>,
+    newcomers: bool,
+}
+
+impl Questions {
+    const fn has_any(&self) -> bool {
+        self.source.is_some() || !self.counted.is_empty() || self.newcomers
+    }
+}
+
 /// A planned change that the operator has agreed to.
 struct Agreed {
     deployment: Deployment,
@@ -108,15 +127,19 @@ impl Pass<'_> {
             asked.insert(peer);
 
             let sender = Some(Sender { server: &peer.to_string(), start: Some(start) });
-            match (Pass { sender, is_dry, ..self }).agree().await {
+            let pass = Pass { sender, is_dry, ..self };
+            match pass.agree().await {
                 Ok(Ok(agreed)) if !is_dry => {
                     let before = outcome.unwrap_or(Ok(()));
-                    outcome = Some(before.and(self.carry_out(agreed).await));
+                    outcome = Some(before.and(pass.carry_out(agreed).await));
                 }
-                Ok(Ok(_)) => {
-                    let advice = format!(
-                        "This offer is not taken. To take it, use a terminal, or --from {name} --yes."
-                    );
+                Ok(Ok(agreed)) => {
+                    let mut advice = "This offer is not taken. To take it, use a terminal".to_owned();
+                    if agreed.deployment.may_lower_floor() || !agreed.deployment.risks.is_empty() {
+                        advice += ".";
+                    } else {
+                        advice += &format!(", or --from {name} --yes.");
+                    }
                     terminal::to_stdout(&format!("\n{}\n\n", fill(&advice, "", "")));
                 }
                 Ok(Err(Declined)) => terminal::to_stdout("This offer is not taken.\n\n"),
@@ -169,30 +192,27 @@ impl Pass<'_> {
         };
         terminal::to_stdout(&(summary::forecast(&deployment, &steps, applies) + &summary));
 
-        let apply = if let Change::Apply(apply) = self.command { Some(apply) } else { None };
-        let may_ask = !self.is_dry && !apply.is_some_and(|apply| apply.yes);
-        let asks_members = may_ask && apply.is_some() && consent::can_ask() && deployment.has_server();
-        let asks_first = asks_members && deployment.is_first;
-        let asks_newcomers = asks_members && !deployment.undecided().is_empty();
+        let questions = self.questions(&deployment, origin.as_deref());
         deployment.record_newcomers();
-        let is_shown = origin.is_some() || asks_first || asks_newcomers || !unconfirmed.is_empty();
+        let is_shown = origin.is_some() || questions.has_any() || !unconfirmed.is_empty();
         let mut report = deployment.report.text(deployment.files.root(), self.is_dry || is_shown);
         if is_shown {
             terminal::to_stdout(&std::mem::take(&mut report));
         }
 
-        // A long change would scroll its origin out of view, so the question repeats that.
-        let asks_offer = may_ask && deployment.report.has_changes();
-        let offer = if asks_offer { origin } else { None };
-        if !consent::accepts_all(&unconfirmed)?
-            || !offer.map_or(Ok(true), |origin| consent::ask(&origin, "Apply this?"))?
+        if !consent::accepts_all(&unconfirmed)? {
+            return Ok(Err(Declined));
+        }
+        if let Some(source) = questions.source
+            && deployment.report.has_changes()
+            && !consent::ask(&source, "Apply this?")?
         {
             return Ok(Err(Declined));
         }
-        if asks_first && !consent::accepts_first_members(&deployment)? {
+        if !questions.counted.is_empty() && !consent::counts_at_once(&deployment, &questions.counted)? {
             return Ok(Err(Declined));
         }
-        if asks_newcomers {
+        if questions.newcomers {
             consent::decide_newcomers(&mut deployment)?;
             deployment.record_newcomers();
         }
@@ -200,6 +220,33 @@ impl Pass<'_> {
             report = "\nApplied.\n".to_owned();
         }
         Ok(Ok(Agreed { deployment, steps, report, rehearsal }))
+    }
+
+    /// `origin` says whose offer was merged.
+    fn questions(self, deployment: &Deployment, origin: Option<&str>) -> Questions {
+        let mut questions = Questions::default();
+        if self.is_dry || self.is_scripted() {
+            return questions;
+        }
+        // A long change would scroll its origin out of view, so the question repeats that.
+        questions.source = origin.map(str::to_owned);
+        if !consent::can_ask() {
+            return questions;
+        }
+
+        if origin.is_none() && self.is_received() && deployment.removes_counted() {
+            questions.source = Some(format!("This {REMOVES_COUNTED}."));
+        }
+        match self.command {
+            Change::Create(_) => return questions,
+            Change::Apply(_) => questions.newcomers = !deployment.undecided().is_empty(),
+            Change::Count(_) => questions.counted = deployment.counted_unseen(),
+            _ => {}
+        }
+        if deployment.gets_first_server() {
+            questions.counted = Vec::from_iter(deployment.next.counted());
+        }
+        questions
     }
 
     /// Also returns whose offer was merged, in words.
@@ -261,12 +308,15 @@ impl Pass<'_> {
         self.sender.is_some() || matches!(self.command, Change::Apply(apply) if apply.has_source())
     }
 
+    const fn is_scripted(self) -> bool {
+        matches!(self.command, Change::Apply(apply) if apply.yes)
+    }
+
     /// The risks that the operator must be asked about. It fails if neither the flags nor answers can accept them all.
     fn unconfirmed_risks(self, deployment: &Deployment) -> Result<Vec<Risk>, CliError> {
         let Deployment { applied, next, risks, .. } = deployment;
         let (_, flags, fingerprint) = self.command.shared();
-        let is_scripted = matches!(self.command, Change::Apply(apply) if apply.yes);
-        let may_ask = !self.is_dry && !is_scripted && consent::can_ask();
+        let may_ask = !self.is_dry && !self.is_scripted() && consent::can_ask();
         // An operator who passes --force has not seen what will be offered.
         let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
 
@@ -289,8 +339,16 @@ impl Pass<'_> {
             }
             forced => forced?.iter().for_each(warn_of),
         }
-        if is_scripted && deployment.lowers_floor() {
+        if self.is_scripted() && deployment.may_lower_floor() {
             bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");
+        }
+        let is_unasked = self.is_received() && self.sender.is_none() && !self.is_dry && !may_ask;
+        if is_unasked && !is_forced && deployment.removes_counted() {
+            let members = deployment.names(&applied.beyond(next, Kind::Client));
+            bail!(
+                "this {REMOVES_COUNTED}: {members}\nNothing was changed. Use a terminal, or remove them yourself \
+                 first, with zipnet deployment remove."
+            );
         }
         Ok(Vec::new())
     }

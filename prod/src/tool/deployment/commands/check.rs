@@ -49,6 +49,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
 
     let departed = deployment.labels(&deployment.next.beyond(&present, Kind::Server));
 
+    let last_asked = running::last_asked(&deployment);
     let Deployment { report, risks, applied, next, folders, files, .. } = &mut deployment;
     risks.iter().chain(&plan::flaws(applied)).for_each(|risk| report.differs(file::NAME, &risk.to_string()));
     departed
@@ -62,7 +63,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
         );
     }
     for folder in folders.iter() {
-        if folder.kind <= Kind::Relay && folder.is_active() && !answering.contains(&folder.name) {
+        if folder.kind <= last_asked && folder.is_active() && !answering.contains(&folder.name) {
             report.silent(&folder.name);
         }
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {
@@ -100,7 +101,9 @@ pub(crate) async fn run(arguments: &Arguments) -> Outcome {
                 &format!("{LISTEN} has port {own}, so port {announced} must be forwarded to it"),
             );
         }
-        if folder.is_removed {
+        if folder.is_removed && folder.file(SECRET_FILE).is_some_and(|secret| !files.exists(secret)) {
+            report.note(&folder.name, "is removed, and has no secret here: delete its folder");
+        } else if folder.is_removed {
             report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
         } else if folder.kind == Kind::Server
             && !folder.is_new

@@ -64,9 +64,9 @@ pub(super) fn decide_newcomers(deployment: &mut Deployment) -> Result<(), CliErr
     Ok(())
 }
 
-/// Asks whether a new server is to count the members that its first description counts.
-pub(super) fn accepts_first_members(deployment: &Deployment) -> Result<bool, CliError> {
-    let rows = rows(deployment, &Vec::from_iter(deployment.next.counted()));
+/// Asks whether members are to count without a further condition.
+pub(super) fn counts_at_once(deployment: &Deployment, members: &[PeerId]) -> Result<bool, CliError> {
+    let rows = rows(deployment, members);
     ask(
         &format!("Your server will count these members:\n{}", rows.trim_end()),
         "Have they told you these ids?",

@@ -1,12 +1,14 @@
 //! `zipnet deployment install`: installs or updates a node as a systemd service.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process;
 
 use zipnet_facts::ExitCode;
 use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::connection::offer;
-use zipnet_process::{admin, terminal};
+use zipnet_process::admin::{self, Started};
+use zipnet_process::terminal;
 
 use super::arguments::kind;
 use super::{consent, publish};
@@ -16,11 +18,12 @@ use crate::tool::deployment::files::install::machine::{Machine, Service};
 use crate::tool::deployment::files::install::probe;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::files::install::source::{self, Source};
-use crate::tool::deployment::rules::env_file::EnvFile;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::{self, Kind};
 use crate::tool::deployment::rules::plan::installation::Decision;
+use crate::tool::deployment::rules::plan::protections::Changed;
 use crate::tool::deployment::rules::plan::{Effect, Step, risk};
+use crate::tool::node::page;
 use crate::tool::shell::word;
 
 #[derive(Default)]
@@ -102,9 +105,12 @@ pub(crate) fn due(deployment: &Deployment, steps: &[Step]) -> Vec<Kind> {
 /// Whether a node of this folder is installed on this machine, as far as this user can see.
 pub(super) fn has_service(deployment: &Deployment) -> bool {
     let installed = Machine::read().identities().unwrap_or_default();
-    let mut identities =
-        deployment.folders.iter().filter_map(|it| source::identity(it.peer, &it.next.settings));
-    !installed.is_empty() && identities.any(|identity| installed.contains_key(&identity))
+    !installed.is_empty() && deployment.folders.iter().any(|folder| is_among(&installed, folder))
+}
+
+fn is_among(installed: &BTreeMap<String, String>, folder: &NodeFolder) -> bool {
+    source::identity(folder.peer, &folder.next.settings)
+        .is_some_and(|identity| installed.contains_key(&identity))
 }
 
 /// Updates those nodes of a deployment that are installed on this machine. If it `starts` them, it may install the
@@ -182,9 +188,7 @@ pub(crate) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
 fn partition(deployment: &Deployment) -> Result<(Vec<&NodeFolder>, Vec<&NodeFolder>), CliError> {
     let installed = Machine::read().identities()?;
     let in_use = deployment.folders.iter().filter(|it| it.is_in_use());
-    Ok(in_use.partition(|it| {
-        source::identity(it.peer, &it.next.settings).is_some_and(|it| installed.contains_key(&it))
-    }))
+    Ok(in_use.partition(|folder| is_among(&installed, folder)))
 }
 
 fn source(deployment: &Deployment, folder: &NodeFolder) -> Result<Source, CliError> {
@@ -201,10 +205,12 @@ async fn install(source: &Source, options: &Options<'_>) -> Result<(), CliError>
     decision.compare(source.kind, &source.node, source.beside());
     accept_risks(source, &decision, options)?;
 
-    let has_other_floor = decision.difference.settings.iter().any(|setting| setting.variable == MAX_ABSENT);
-    if !is_dry && has_other_floor && tell_max_absent(&machine.state(service.name()), &decision.settings).await
+    let max_absent = decision.difference.settings.iter().find(|setting| setting.variable == MAX_ABSENT);
+    if let Some(change) = max_absent
+        && !is_dry
+        && !tell_max_absent(&machine.state(service.name()), change).await
     {
-        decision.difference.effect = decision.difference.effect_once_told;
+        decision.difference.needs(Effect::Restart);
     }
     let needs_restart = decision.difference.effect == Effect::Restart || machine.awaits_restart(&service);
     let mut lines = decision.lines(service.is_installed(), if is_dry { "would update" } else { "updated" });
@@ -240,10 +246,15 @@ fn accept_risks(source: &Source, decision: &Decision, options: &Options<'_>) -> 
     bail!("{}\nNothing was installed. If this is intended, run {script} --force", risk::lines(&risks))
 }
 
-/// Gives a running server the `ZIPNET_MAX_ABSENT` of these settings. Returns whether it has taken that.
-pub(super) async fn tell_max_absent(state: &Path, settings: &EnvFile) -> bool {
-    let Some(value) = settings.get(MAX_ABSENT) else { return false };
-    admin::ask(state, "/max-absent", Some(value.into())).await.is_ok_and(|answer| answer.status == 200)
+/// A service cannot read its settings again. Returns whether a running server has taken the new value.
+async fn tell_max_absent(state: &Path, Changed { old, new, .. }: &Changed) -> bool {
+    let Ok(Started { settings, .. }) = page(state, "/started").await else { return false };
+    // Any other value comes from a flag, and may be stricter than the operator has been told.
+    if settings.get(MAX_ABSENT) != old.as_ref() {
+        return false;
+    }
+    let Some(new) = new else { return false };
+    admin::ask(state, "/max-absent", Some(new.as_str().into())).await.is_ok_and(|answer| answer.status == 200)
 }
 
 /// Whether a node's service has been updated in a way that needs a restart, and has had none since.

@@ -1,9 +1,10 @@
 //! Makes the running nodes of this machine follow a change, with a restart where they need one.
 
-use std::time::Duration;
+use std::cell::Cell;
+use std::path::Path;
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_process::{admin, terminal};
 
 use super::install::{self, systemctl};
@@ -13,14 +14,25 @@ use crate::tool::deployment::files::folder::Deployment;
 use crate::tool::deployment::files::install::site::Site;
 use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
-use crate::tool::deployment::rules::plan::{Difference, Effect, Step};
+use crate::tool::deployment::rules::plan::{Effect, Step, progress};
 use crate::tool::node::Target;
-use crate::tool::node::status::until;
+use crate::tool::node::status::{POLL, until};
 
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A node reads a changed file within about two seconds.
+const RELOADING: Duration = Duration::from_secs(8);
+/// The other servers notice a graceful stop within this time.
+const TURN: Duration = Duration::from_secs(2);
 
-/// Restarts the services of the `installed` kinds that need it, and takes the restarts that are done or needless out of
-/// the steps.
+/// Whether a node runs with its new files, from the best answer to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Following {
+    Current,
+    Unknown,
+    NeedsRestart,
+}
+
+/// Restarts the services of the `installed` kinds that need it, and corrects the steps by what the nodes then need.
 pub(super) async fn all(
     deployment: &Deployment,
     steps: &mut Vec<Step>,
@@ -32,44 +44,52 @@ pub(super) async fn all(
     // Without a service, thousands of clients' folders need no search. An archive cannot be asked.
     let last = if install::has_service(deployment) { Kind::Client } else { Kind::Relay };
     for kind in installed.iter().filter(|kind| **kind <= last) {
-        let mut are_current = Vec::new();
+        let mut worst = None;
         for folder in deployment.active(*kind) {
-            let is_current = follow(deployment, folder, must_wait).await?;
-            steps.retain(|step| !is_current || folder.peer.is_none_or(|peer| *step != Step::Move(peer)));
-            are_current.push(is_current);
+            let following = follow(deployment, folder, must_wait).await?;
+            if following == Following::Current {
+                steps.retain(|step| folder.peer.is_none_or(|peer| *step != Step::Move(peer)));
+            }
+            // A move has its own restart.
+            if folder.peer.is_none_or(|peer| !steps.contains(&Step::Move(peer))) {
+                worst = worst.max(Some(following));
+            }
         }
-        if !are_current.is_empty() && !are_current.contains(&false) {
-            let restart = Step::Update { kind: *kind, effect: Effect::Restart };
-            for step in steps.iter_mut().filter(|step| **step == restart) {
-                *step = Step::Update { kind: *kind, effect: Effect::Reload };
+
+        let needed = match worst {
+            Some(Following::Current) => Effect::Reload,
+            Some(Following::NeedsRestart) if !must_wait => Effect::Restart,
+            _ => continue,
+        };
+        for step in steps.iter_mut() {
+            if let Step::Update { kind: updated, effect } = step
+                && updated == kind
+            {
+                *effect = needed;
             }
         }
     }
     Ok(())
 }
 
-/// Returns whether the node runs with its new files.
-async fn follow(deployment: &Deployment, folder: &NodeFolder, must_wait: bool) -> Result<bool, CliError> {
-    let Some(site) = Site::find(&deployment.files, folder) else { return Ok(false) };
+async fn follow(
+    deployment: &Deployment,
+    folder: &NodeFolder,
+    must_wait: bool,
+) -> Result<Following, CliError> {
+    let Some(site) = Site::find(&deployment.files, folder) else { return Ok(Following::Unknown) };
     let state = deployment.files.root().join(site.state);
     if !admin::is_answered(&state).await {
-        return Ok(false);
+        return Ok(Following::Unknown);
     }
-    let Some(service) = site.service else {
-        if folder.stored.settings.get(MAX_ABSENT) != folder.next.settings.get(MAX_ABSENT) {
-            install::tell_max_absent(&state, &folder.next.settings).await;
-        }
-        let started = running::started(folder, &state).await;
-        return Ok(started
-            .is_some_and(|it| Difference::new(folder.kind, &it, &folder.next).effect != Effect::Restart));
-    };
+    let Some(service) = site.service else { return Ok(await_reload(folder, &state).await) };
     if !install::awaits_restart(deployment, folder)? {
-        return Ok(true);
+        return Ok(Following::Current);
     }
     // Of two servers, neither is a majority, so only their operators can choose a time.
     let is_too_small = folder.kind == Kind::Server && deployment.next.of_kind(Kind::Server).count() < 3;
     if must_wait || is_too_small {
-        return Ok(false);
+        return Ok(Following::NeedsRestart);
     }
 
     let unit = format!("zipnet-{}@{service}", folder.kind.unit());
@@ -80,7 +100,20 @@ async fn follow(deployment: &Deployment, folder: &NodeFolder, must_wait: bool) -
             "run zipnet deployment apply later, or systemctl restart {unit}, which pauses the log"
         ))?;
     terminal::to_stdout(&format!("restarted {unit}\n"));
-    Ok(true)
+    Ok(Following::Current)
+}
+
+/// Waits for a node that runs from its folder, as long as it lacks only what it can reload.
+async fn await_reload(folder: &NodeFolder, state: &Path) -> Following {
+    let deadline = Instant::now() + RELOADING;
+    loop {
+        let Some(started) = running::started(folder, state).await else { return Following::Unknown };
+        match progress::lag(folder.kind, &started, &folder.next) {
+            Effect::None => return Following::Current,
+            Effect::Reload if Instant::now() < deadline => tokio::time::sleep(POLL).await,
+            Effect::Reload | Effect::Restart => return Following::NeedsRestart,
+        }
+    }
 }
 
 async fn restart(folder: &NodeFolder, unit: &str, node: &Target) -> Result<(), CliError> {
@@ -92,9 +125,33 @@ async fn restart(folder: &NodeFolder, unit: &str, node: &Target) -> Result<(), C
     let has_read =
         |status: &Value| accepted.iter().all(|it| status["accepted_clients"][it.to_string()].is_boolean());
     until(node, PATIENCE, "it to read its list", has_read).await?;
-    until(node, PATIENCE, "a leader, and a majority of the other voters", is_spare).await?;
+
+    let turn = Turn::default();
+    let has_turn = |status: &Value| turn.has_come(status, Instant::now());
+    until(node, PATIENCE, "a leader, and a majority of the other voters", has_turn).await?;
     systemctl(&["restart", unit])?;
     until(node, PATIENCE, "a leader", |status| status["leader_active"] == true).await
+}
+
+/// Keeps servers whose operators wait for the same moment from restarting together: each waits another time.
+#[derive(Default)]
+struct Turn {
+    spare_since: Cell<Option<Instant>>,
+}
+
+impl Turn {
+    fn has_come(&self, status: &Value, now: Instant) -> bool {
+        if !is_spare(status) {
+            self.spare_since.set(None);
+            return false;
+        }
+        let since = self.spare_since.get().unwrap_or(now);
+        self.spare_since.set(Some(since));
+
+        let servers = status["servers"].as_array().into_iter().flatten();
+        let earlier = servers.filter(|server| server["peer"].as_str() < status["peer"].as_str());
+        now - since >= earlier.map(|_| TURN).sum::<Duration>()
+    }
 }
 
 /// Whether the committee has a leader, and a majority without this server.
@@ -113,6 +170,24 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_server_waits_again_if_an_earlier_one_stops_first() {
+        let status = |own: &str, is_first_linked: bool| {
+            let servers = [("a", is_first_linked), ("b", true), ("c", true)]
+                .map(|(peer, linked)| json!({"peer": peer, "vote": "voter", "linked": linked}));
+            json!({"peer": own, "leader_active": true, "servers": servers})
+        };
+        let start = Instant::now();
+        assert!(Turn::default().has_come(&status("a", true), start));
+
+        let second = Turn::default();
+        for (turns, is_first_linked, expected) in
+            [(0, true, false), (1, false, false), (2, true, false), (3, true, true)]
+        {
+            assert_eq!(second.has_come(&status("b", is_first_linked), start + TURN * turns), expected);
+        }
+    }
 
     #[test]
     fn a_server_is_spare_only_if_the_others_are_a_majority() {

@@ -30,10 +30,16 @@ pub(super) async fn open(files: Files) -> Result<Deployment, CliError> {
     Ok(deployment)
 }
 
-/// The servers, aggregators and relays that answer.
+/// The last kind of node that is asked. An operator's folder may have thousands of clients, which run elsewhere.
+pub(super) fn last_asked(deployment: &Deployment) -> Kind {
+    if deployment.is_member() { Kind::Client } else { Kind::Relay }
+}
+
+/// The nodes that answer.
 pub(super) async fn ask(deployment: &Deployment) -> Vec<Running<'_>> {
     let mut all = Vec::new();
-    for folder in deployment.folders.iter().filter(|folder| folder.kind <= Kind::Relay) {
+    let last = last_asked(deployment);
+    for folder in deployment.folders.iter().filter(|folder| folder.kind <= last) {
         let Some((peer, site)) = folder.peer.zip(Site::find(&deployment.files, folder)) else { continue };
         let state = deployment.files.root().join(site.state);
         let Ok(status) = page::<Status>(&state, "/status").await else { continue };

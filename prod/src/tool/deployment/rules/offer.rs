@@ -12,7 +12,7 @@ const REASON_LEN_MAX: usize = 160;
 const UNKNOWN_REMOVALS_MAX: usize = 10;
 
 /// Why a listed node may have said nothing over its present link.
-pub(crate) const NOT_LINKED: &str = "it is down or unreachable, or has not run apply since its upgrade";
+pub(crate) const NOT_LINKED: &str = "it is down or unreachable, or its operator has yet to run apply";
 
 /// `None` only if the node has said over its present link that it has the same description.
 pub(crate) fn difference(own: &Description, offer: &Offer, is_current: bool) -> Option<String> {

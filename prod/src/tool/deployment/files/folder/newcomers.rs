@@ -6,6 +6,7 @@ use zipnet_core::types::id::PeerId;
 
 use super::Deployment;
 use crate::tool::deployment::rules::description::Description;
+use crate::tool::deployment::rules::local::NodeFolder;
 use crate::tool::deployment::rules::node::Kind;
 
 impl Deployment {
@@ -29,13 +30,31 @@ impl Deployment {
         format!("{counted} members count, of whom {} may be absent", counted.saturating_sub(later.floor()))
     }
 
-    /// Whether the change lowers the floor of a server here, however many accepted members that counts by now.
-    pub(crate) fn lowers_floor(&self) -> bool {
+    /// Whether the change removes a member that a server here may count. That lowers its floor with some settings, and
+    /// the server's own may differ from the description's.
+    pub(crate) fn removes_counted(&self) -> bool {
+        self.has_server() && !self.with_accepted(&self.applied).counted().is_subset(&self.next.members)
+    }
+
+    /// Whether a server here may get a lower floor, however many accepted members it counts by now.
+    pub(crate) fn may_lower_floor(&self) -> bool {
         let mut staying = self.with_accepted(&self.next);
         staying.pending.extend(self.next.beyond(&self.applied, Kind::Client));
         let is_lower = self.next.floor() < self.applied.floor()
             || staying.floor() < self.with_accepted(&self.applied).floor();
-        self.has_server() && is_lower
+        self.removes_counted() || self.has_server() && is_lower
+    }
+
+    /// Whether a server gets its files here, and none has told it which members its operator has accepted.
+    pub(crate) fn gets_first_server(&self) -> bool {
+        let is_starting = |folder: &NodeFolder| folder.kind == Kind::Server && folder.is_in_use();
+        self.active(Kind::Server).next().is_none() && self.folders.iter().any(is_starting)
+    }
+
+    /// The members that the operator names to count, and has not accepted before. A name may come from another operator.
+    pub(crate) fn counted_unseen(&self) -> Vec<PeerId> {
+        let named = self.overrides.peers.iter().copied();
+        named.filter(|member| !self.newcomers.accepted.contains(member)).collect()
     }
 
     fn with_accepted(&self, description: &Description) -> Description {

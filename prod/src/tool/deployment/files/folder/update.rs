@@ -53,10 +53,19 @@ impl Deployment {
         let plan = Plan::new(&self.applied, &self.next, effects);
         plan.descriptor_changes.into_iter().for_each(|change| self.report.changed(descriptor::FILE, change));
         plan.changes.into_iter().for_each(|change| self.report.changed(file::NAME, change));
+        self.report_removed_members();
         plan.notes.iter().for_each(|note| self.report.note(file::NAME, note));
         self.report.append(report);
         risk::collect(&mut self.risks, plan.risks.into_iter().chain(risks));
         Ok(plan.steps)
+    }
+
+    /// The plan knows only their ids.
+    fn report_removed_members(&mut self) {
+        let removed = self.applied.beyond(&self.next, Kind::Client);
+        if !removed.is_empty() && self.has_server() {
+            self.report.changed("members", format!("without {}", self.names(&removed)));
+        }
     }
 
     /// A reader confirms a record by the signatures of the servers that its descriptor pins.

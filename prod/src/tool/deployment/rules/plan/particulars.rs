@@ -1,23 +1,36 @@
 //! Spells out what a plan abbreviates or leaves out, for an operator who has no file to read.
 
+use std::collections::BTreeMap;
+
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
+use zipnet_core::types::id::PeerId;
 use zipnet_reports_format::words::counted_len;
 
 use crate::tool::deployment::rules::description::{Description, PENDING, PRIVATE};
 use crate::tool::deployment::rules::node::Kind;
 
-/// One line for each such change.
-pub(crate) fn lines(before: &Description, after: &Description) -> Vec<String> {
-    [removals, settings, nodes, statements].iter().flat_map(|part| part(before, after)).collect()
+/// One line for each such change. `names` are those of the members.
+pub(crate) fn lines(
+    before: &Description,
+    after: &Description,
+    names: &BTreeMap<PeerId, String>,
+) -> Vec<String> {
+    let others = [settings, nodes, statements].into_iter().flat_map(|part| part(before, after));
+    removals(before, after, names).into_iter().chain(others).collect()
 }
 
-fn removals(before: &Description, after: &Description) -> Vec<String> {
+fn removals(before: &Description, after: &Description, names: &BTreeMap<PeerId, String>) -> Vec<String> {
     let mut lines = Vec::new();
     for (peer, removal) in &after.removals {
         if before.removals.get(peer) == Some(removal) {
             continue;
         }
-        if after.is_removed(*peer) {
+        if after.is_removed(*peer)
+            && before.members.contains(peer)
+            && let Some(name) = names.get(peer)
+        {
+            lines.push(format!("removes {name:?}, who is {peer}"));
+        } else if after.is_removed(*peer) {
             let kind = before.kind_of(*peer).map_or("an id that is not listed here,", Kind::name);
             let name =
                 removal.name.as_ref().map(|name| format!(", under the name {name}")).unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::ADVERTISE;
+use zipnet_facts::variable::{ADVERTISE, MAX_ABSENT};
 
 use super::order::{self, Step};
 use super::protections::{Difference, Effect};
@@ -51,6 +51,17 @@ impl Running<'_> {
     /// Whether its files have an address that it does not use yet.
     pub(crate) fn must_move(&self) -> bool {
         self.started.settings.get(ADVERTISE) != self.folder.stored.settings.get(ADVERTISE)
+    }
+}
+
+/// What a node still needs to run with the `wanted` files, as far as it reports what it has `started` with.
+pub(crate) fn lag(kind: Kind, started: &Configuration, wanted: &Configuration) -> Effect {
+    if Difference::new(kind, started, wanted).effect == Effect::Restart {
+        Effect::Restart
+    } else if started.settings.get(MAX_ABSENT) != wanted.settings.get(MAX_ABSENT) {
+        Effect::Reload
+    } else {
+        Effect::None
     }
 }
 
@@ -101,7 +112,7 @@ pub(crate) fn remaining(
             ]);
         } else if node.must_move() {
             steps.push(Step::Move(peer));
-        } else if Difference::new(*kind, &node.started, stored).effect == Effect::Restart {
+        } else if lag(*kind, &node.started, stored) != Effect::None {
             steps.push(Step::Update { kind: *kind, effect: Effect::Restart });
         }
     }

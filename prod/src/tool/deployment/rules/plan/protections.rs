@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::{MAX_ABSENT, Policy, Reload};
+use zipnet_facts::variable::{Policy, Reload};
 use zipnet_link::config::READER_PREFIX;
 use zipnet_link::config::descriptor::Descriptor;
 
@@ -33,8 +33,6 @@ pub(crate) struct Difference {
     pub(crate) uncounted: BTreeSet<PeerId>,
     pub(crate) descriptor_risks: Vec<Risk>,
     pub(crate) effect: Effect,
-    /// The effect on a running server that has been told its new `ZIPNET_MAX_ABSENT`.
-    pub(crate) effect_once_told: Effect,
 }
 
 pub(crate) struct Changed {
@@ -62,13 +60,9 @@ impl Difference {
                     Reload::Restart | Reload::Content => false,
                     Reload::NextStart => true,
                     Reload::ContentOrValue => is_inline(before) && is_inline(after),
+                    Reload::Value => old.is_some() && new.is_some(),
                 };
-                if variable == MAX_ABSENT && old.and(new).is_some() {
-                    this.needs(Effect::Reload);
-                    this.effect = Effect::Restart;
-                } else {
-                    this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
-                }
+                this.needs(if is_reloaded { Effect::Reload } else { Effect::Restart });
                 let weakens = weakens(kind, variable, old, new, after.size());
                 let [old, new] = [old, new].map(|it| it.map(str::to_owned));
                 this.settings.push(Changed { variable: variable.to_owned(), old, new, weakens });
@@ -111,9 +105,8 @@ impl Difference {
         this
     }
 
-    pub(super) fn needs(&mut self, effect: Effect) {
+    pub(crate) fn needs(&mut self, effect: Effect) {
         self.effect = self.effect.max(effect);
-        self.effect_once_told = self.effect_once_told.max(effect);
     }
 }
 
