@@ -45,7 +45,7 @@ check = [{ exit-code = { equals = 0 } }, { announced-departure = {} }]
 
 [[step]]
 id = "start-again"
-say = "Start it with the same ZIPNET_INSTANCE, ZIPNET_SECRET and ZIPNET_COMMITTEE_SECRET."
+say = "Start it again with its identity and its settings."
 with = "swap"
 do.start = { node = "server:each", identity = "same" }
 until.log-event = { node = "server:each", event = "round-finalized", within = "60s" }

@@ -152,38 +152,61 @@ fn every_verb_is_used() {
     }
 }
 
+/// A runbook, the id of one of its steps, and what that step must do or wait for. A runbook's rows are in order.
+const ESSENTIAL_STEPS: &[(&str, &str, &[&str])] = &[
+    ("01-cold-start", "first", &[r#"bootstrap = "none""#, r#"event = "booting""#]),
+    ("01-cold-start", "others", &[r#"bootstrap = "server-1""#]),
+    ("01-cold-start", "healthy", &[r#""opening-round""#, r#""partial-submitted", "round-finalized""#]),
+    ("01-cold-start", "healthy", &[r#"name = "mosaik_groups_leader_is_local", equals = 1"#]),
+    ("02-rolling-restart", "swap", &[r#"for_each = "server""#, r#"signal = "TERM", within = "5s""#]),
+    ("02-rolling-restart", "replace", &[r#"upgrade = { node = "server:each" }"#]),
+    ("02-rolling-restart", "start-again", &["do.start", r#"identity = "same""#]),
+    ("02-rolling-restart", "settle", &["until.leader"]),
+    ("02-rolling-restart", "back", &[r#"with = "swap""#, r#"event = "round-finalized""#]),
+    ("03-add-server", "start", &[r#"identity = "fresh""#, r#"bootstrap = "server:any""#]),
+    ("03-add-server", "caught-up", &[r#"node = "server-4", event = "round-finalized""#]),
+    ("03-add-server", "registries", &["registry = { servers = 4", "roster = { count = 4"]),
+    ("04-remove-server", "announce", &["retire = {", r#"wait = { for = "15s" }"#]),
+    ("04-remove-server", "terminate", &["do.stop", r#"signal = "TERM""#]),
+    ("04-remove-server", "verify", &["voters = { count = 3", "rounds-finalized"]),
+    ("04-remove-server", "wipe", &["do.wipe", "opens-no-past-round"]),
+    ("05-rotate-long-term-key-open", "remove", &[r#"do.stop = { node = "server-3" }"#]),
+    ("05-rotate-long-term-key-open", "add", &["do.start", r#"identity = "fresh""#]),
+    ("05-rotate-long-term-key-open", "verify", &["group-id", "changed = false"]),
+    ("06-rotate-committee-secret", "stop-clients", &[r#"do.stop = { node = "client:all" }"#]),
+    ("06-rotate-committee-secret", "stop", &[r#"stop = { node = "aggregator:all""#]),
+    ("06-rotate-committee-secret", "stop", &[r#"stop = { node = "server:all""#]),
+    ("06-rotate-committee-secret", "distribute", &[r#""server:all""#, "ZIPNET_COMMITTEE_SECRET"]),
+    ("06-rotate-committee-secret", "committee-first", &[r#"do.start = { node = "server:all" }"#]),
+    ("06-rotate-committee-secret", "then-aggregator", &[r#"do.start = { node = "aggregator:all" }"#]),
+    ("06-rotate-committee-secret", "then-clients", &[r#"do.start = { node = "client:all" }"#]),
+    ("07-change-round-parameters", "committee-first", &["group-id", "changed = true"]),
+    ("08-rebuild-tdx-image", "accept-both", &["do.admit", r#"images = ["v1", "v2"]"#]),
+    ("08-rebuild-tdx-image", "boot", &[r#"node = "server:each", image = "v2""#]),
+    ("08-rebuild-tdx-image", "drop-old", &[r#"do.admit = { images = ["v2"] }"#]),
+    ("09-retire-and-replace", "stand-up", &[r#"start = { node = "v2-server:all""#]),
+    ("09-retire-and-replace", "retire", &[r#"do.stop = { node = "server:all""#]),
+    ("09-retire-and-replace", "old-name", &[r#"cause = "connect-timeout""#]),
+    ("09-retire-and-replace", "rebuild", &[r#"ZIPNET_INSTANCE = "acme.mainnet.v2""#]),
+    ("11-stuck-rounds", "counted", &[r#"name = "zipnet_client_registry_size""#]),
+];
+
 #[test]
-fn the_operators_sentences_stand_in_the_steps() {
-    let says: Vec<String> = folder("runbooks")
-        .iter()
-        .flat_map(|path| load(path).steps.into_iter().map(|step| step.say))
-        .collect();
-    for sentence in [
-        "Stop the target server with SIGTERM. Wait for graceful exit (under 5 s).",
-        "Replace the binary / restart the container / whatever triggered the rollout.",
-        "Start the server with the same ZIPNET_INSTANCE, ZIPNET_SECRET, and ZIPNET_COMMITTEE_SECRET as before.",
-        "Observe mosaik_groups_leader_is_local on the remaining servers — election should settle within a few seconds.",
-        "Once the restarted server’s log shows round finalized, move to the next one.",
-        "Provision the new node. Assign it a fresh ZIPNET_SECRET seed.",
-        "Start it with --bootstrap <peer_id_of_any_existing_server>.",
-        "Wait for the new server’s log to print round finalized — it has caught up.",
-        "Announce the removal at least one gossip cycle ahead (default 15 s) so catalog entries expire cleanly.",
-        "SIGTERM the target node.",
-        "Verify the remaining servers still form a majority and continue to finalize rounds (round finalized events in the logs).",
-        "Wipe DH secrets on decommission.",
-        "Remove the old server (above).",
-        "Add a new server with a fresh ZIPNET_SECRET (above).",
-        "Stop every client, aggregator, and committee server on this instance.",
-        "Distribute the new ZIPNET_COMMITTEE_SECRET to all committee members.",
-        "Start the committee first,",
-        "Accept both MR_TDs transiently by updating the committee’s require_mrtd list to include the new hash,",
-        "roll the committee hosts one at a time to the new image",
-        "then drop the old MR_TD from the allow-list.",
-        "Stand up the new deployment under a new instance name (acme.mainnet.v2).",
-        "Retirement itself is just stopping every server under the old instance name.",
-        "On a fresh universe with no existing seed peers, start the first server without --bootstrap",
-    ] {
-        assert!(says.iter().any(|say| say.contains(sentence)), "no step says: {sentence}");
+fn the_runbooks_have_their_essential_steps_in_order() {
+    let mut previous = ("", 0);
+    for &(runbook, id, facts) in ESSENTIAL_STEPS {
+        let text = contents(&root().join(format!("runbooks/{runbook}.toml")));
+        let Some(start) = text.find(&format!("[[step]]\nid = \"{id}\"\n")) else {
+            panic!("{runbook} has no step `{id}`");
+        };
+        assert!(previous.0 != runbook || previous.1 <= start, "{runbook}: `{id}` comes too early");
+        previous = (runbook, start);
+
+        let step = text[start..].lines().take_while(|line| !line.is_empty());
+        let step: String = step.filter(|line| !line.starts_with("say = ")).collect();
+        for fact in facts {
+            assert!(step.contains(fact), "{runbook}: step `{id}` lacks `{fact}`");
+        }
     }
 }
 
