@@ -11,6 +11,8 @@ use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
 use zipnet_process::{flags, terminal};
 
+use crate::report;
+
 mod arguments;
 mod collateral;
 mod doctor;
@@ -51,7 +53,7 @@ pub fn main() -> process::ExitCode {
         Command::Generated(generated) => Ok(generated.print(Command::command()).number()),
     };
     process::ExitCode::from(terminal::finish(
-        outcome.unwrap_or_else(|error| error.report(ExitCode::Data.number())),
+        outcome.unwrap_or_else(|error| report(&error, ExitCode::Data.number())),
     ))
 }
 

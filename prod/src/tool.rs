@@ -7,52 +7,48 @@
 //! - `control`: requests that change a running node
 //! - `state`: backing up, restoring and wiping a state folder
 //! - `records`: reading, archiving and verifying what an instance broadcasts
-//! - `deployment` and `descriptor`: the files that set up an instance
+//! - `descriptor`: the signed files that set up an instance
 //! - `testnet`: a whole instance on this machine
 //! - `audit` and `compat` stand alone
+//! - `operator`: `zipnet deployment` and most commands that control a node, which are in [`zipnet_operator`]
 //!
-//! No two of them import each other in a circle. They share `node`, which finds and queries a running node,
-//! `memberships`, which finds a user's member folders, `writes`, which changes many files with one commit point, and
-//! the small modules that are left. `help` lists them by task, and `examples` shows how to use the common ones.
+//! No two of them import each other in a circle. They share `system`, which is this machine, `node`, which finds a running
+//! node, `memberships`, which finds a user's member folders, and the small modules that are left. `help` lists them by
+//! task, and `examples` shows how to use the common ones.
 
 use std::collections::BTreeMap;
 use std::process;
 
 use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::secret::fresh_secret;
 use zipnet_process::flags::{self, Output};
 use zipnet_process::process::print_about;
 use zipnet_process::terminal;
 use zipnet_transport::environment;
 
-use crate::error::{CliError, Outcome};
+use self::system::host;
+use crate::report;
 
 mod audit;
 mod compat;
 mod control;
-mod deployment;
 mod descriptor;
 mod examples;
-mod file_names;
-mod folder_version;
 mod help;
 mod inspect;
 mod invisible;
 mod join;
 mod memberships;
 mod node;
-mod parameters;
-mod progress;
+mod operator;
 mod proxy;
 mod records;
-mod secret;
-mod shell;
 mod signals;
 mod state;
-mod table;
+mod system;
 mod testnet;
-mod words;
-mod writes;
 
 const HELP_WIDTH_MAX: usize = 110;
 
@@ -78,9 +74,8 @@ enum Command {
     Local(testnet::local::Arguments),
     #[command(subcommand)]
     Bench(testnet::bench::Command),
-    Init(deployment::init::Arguments),
-    #[command(subcommand)]
-    Deployment(deployment::Command),
+    #[command(flatten)]
+    Operator(zipnet_operator::Command),
     #[command(subcommand)]
     Descriptor(descriptor::Command),
     /// Print a new random secret of 64 hexadecimal digits.
@@ -88,17 +83,11 @@ enum Command {
     Compat(compat::Arguments),
     Status(inspect::status::Arguments),
     Health(inspect::health::Arguments),
-    Wait(inspect::wait::Arguments),
     Nodes(inspect::nodes::Arguments),
     Members(inspect::members::Arguments),
     Rounds(inspect::rounds::Arguments),
     Parts(inspect::parts::Arguments),
     Plan(inspect::plan::Arguments),
-    Stop(control::stop::Arguments),
-    Leave(control::leave::Arguments),
-    Retire(control::retire::Arguments),
-    TransferLeadership(control::transfer_leadership::Arguments),
-    Approve(control::approve::Arguments),
     Refuse(control::refuse::Arguments),
     Backup(state::backup::Arguments),
     Restore(state::restore::Arguments),
@@ -134,12 +123,12 @@ pub fn main() -> process::ExitCode {
     };
     let environment = match environment::of_process() {
         Ok(environment) => environment,
-        Err(mistakes) => return CliError::config(mistakes).report(ExitCode::Failed.number()).into(),
+        Err(mistakes) => return report(&CliError::config(mistakes), ExitCode::Failed.number()).into(),
     };
     let outcome = runtime.block_on(run(&chosen, &environment));
     runtime.shutdown_background();
     process::ExitCode::from(terminal::finish(
-        outcome.unwrap_or_else(|error| error.report(ExitCode::Failed.number())),
+        outcome.unwrap_or_else(|error| report(&error, ExitCode::Failed.number())),
     ))
 }
 
@@ -150,29 +139,20 @@ async fn run(chosen: &Command, environment: &BTreeMap<String, String>) -> Outcom
         Command::Tail(arguments) => records::tail::run(arguments, environment).await,
         Command::Local(arguments) => testnet::local::run(arguments, environment).await,
         Command::Bench(command) => testnet::bench::run(command, environment).await,
-        Command::Init(arguments) => deployment::init::run(arguments, environment),
-        Command::Deployment(command) => deployment::run(command, environment).await,
+        Command::Operator(command) => operator::run(command, environment).await,
         Command::Descriptor(command) => descriptor::run(command, environment).await,
         Command::Keys => {
-            terminal::to_stdout(&secret::fresh_secret());
+            terminal::to_stdout(&fresh_secret(&host()));
             Ok(0)
         }
         Command::Compat(arguments) => compat::run(arguments).await,
         Command::Status(arguments) => inspect::status::run(arguments, environment).await,
         Command::Health(arguments) => inspect::health::run(arguments, environment).await,
-        Command::Wait(arguments) => inspect::wait::run(arguments, environment).await,
         Command::Nodes(arguments) => inspect::nodes::run(arguments, environment).await,
         Command::Members(arguments) => inspect::members::run(arguments, environment).await,
         Command::Rounds(arguments) => inspect::rounds::run(arguments, environment).await,
         Command::Parts(arguments) => inspect::parts::run(arguments, environment).await,
         Command::Plan(arguments) => inspect::plan::run(arguments, environment).await,
-        Command::Stop(arguments) => control::stop::run(arguments, environment).await,
-        Command::Leave(arguments) => control::leave::run(arguments, environment).await,
-        Command::Retire(arguments) => control::retire::run(arguments, environment).await,
-        Command::TransferLeadership(arguments) => {
-            control::transfer_leadership::run(arguments, environment).await
-        }
-        Command::Approve(arguments) => control::approve::run(arguments, environment).await,
         Command::Refuse(arguments) => control::refuse::run(arguments, environment).await,
         Command::Backup(arguments) => state::backup::run(arguments, environment),
         Command::Restore(arguments) => state::restore::run(arguments),

@@ -21,12 +21,14 @@ pub mod line;
 #[cfg(test)]
 mod manual;
 pub mod pasted;
+pub mod plural;
 pub mod refusal;
 #[cfg(test)]
 mod schema;
 pub mod shell;
 pub mod text;
 pub mod untrusted;
+pub mod url;
 pub mod variable;
 
 pub use change::Change;

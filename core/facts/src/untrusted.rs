@@ -54,6 +54,12 @@ pub fn replace(text: &str) -> String {
     text.replace(|c| is_hidden(c) && !is_orthographic(c), "\u{fffd}")
 }
 
+/// Like [`escape`], but also writes line breaks as `\n`, so that untrusted text cannot add lines to the output.
+#[must_use]
+pub fn one_line(text: &str) -> String {
+    escape(text).replace('\n', "\\n")
+}
+
 #[cfg(test)]
 mod tests {
     use std::format;

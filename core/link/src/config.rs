@@ -25,6 +25,7 @@ mod common;
 mod derivation;
 mod described;
 pub mod descriptor;
+pub mod env_file;
 mod files;
 mod mistake;
 mod parameters;
@@ -44,8 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zipnet_core::crypto::key::{CommitteeSecret, Identity, NodeSecret};
-use zipnet_core::layout::params::RoundParams;
-use zipnet_core::layout::params::machine_signature;
+use zipnet_core::layout::params::{RoundParams, machine_signature};
 use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::{Digest, GroupId, LogId, PeerId, Role, Round, UniqueId};
 use zipnet_core::types::instance::Instance;

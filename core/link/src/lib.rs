@@ -8,7 +8,7 @@
 //!
 //! - [`connection`]: frames, admission and limits, without I/O.
 //! - [`endpoint`]: the event loop. [`drivers`]: the roles that plug into it.
-//! - [`config`], [`control`], [`event`], [`status`]: the interface to the program that owns a node.
+//! - [`admin`], [`config`], [`control`], [`event`], [`status`]: the interface to the program that owns a node.
 //! - [`state_files`]: what a node remembers between runs.
 //! - [`committee`]: the types in which servers report on consensus.
 #![forbid(unsafe_code)]
@@ -17,6 +17,7 @@
 #[cfg(test)]
 extern crate self as zipnet_link;
 
+pub mod admin;
 pub mod committee;
 pub mod config;
 pub mod connection;

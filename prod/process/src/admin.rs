@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::extract::{Path as Segment, RawQuery, State};
-use axum::http::{StatusCode, header};
+use axum::extract::{Path as Segment, State};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use bytes::Bytes;
@@ -29,17 +29,15 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixListener};
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::{PeerId, Round};
-use zipnet_link::committee::members::NoRemoval;
+pub use zipnet_link::admin::Answer;
+use zipnet_link::admin::orders::{self, ORDERS};
 use zipnet_link::config::parse_peer;
 use zipnet_link::control::Handle;
 use zipnet_link::status::View;
-use zipnet_node::server::members::ServerState;
-use zipnet_transport::network::DEAD_AFTER;
 use zipnet_transport::socket::Socket;
 
 pub use self::publishing::{PENDING, Published};
 pub(crate) use self::started::InForce;
-pub use self::started::Started;
 use crate::observation::{self, Observed, gone, json, pages};
 use crate::refusals::Refusals;
 use crate::{offers, parts};
@@ -51,15 +49,12 @@ mod started;
 /// Where a node answers commands.
 pub const SOCKET: Socket = Socket("admin.sock");
 
-/// How long a node may take to answer. A retirement takes [`DEAD_AFTER`].
+/// How long a node may take to answer. A retirement takes [`orders::DEAD_AFTER`].
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// How long a remote node may take to answer.
 const REMOTE_PATIENCE: Duration = Duration::from_secs(5);
 const REMOTE_BYTES_MAX: usize = 4 << 20;
-
-/// How often a leaving server checks whether the log has its announcement.
-const LEAVE_LOOK: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 struct AdminState {
@@ -93,14 +88,9 @@ pub async fn serve(listener: UnixListener, observed: Observed, refusals: Option<
 
 pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
     let state = AdminState { observed: observed.clone(), refusals };
-    let orders = Router::new()
-        .route("/stop", post(stop))
-        .route("/retire", post(retire))
-        .route("/retire/{peer}", post(retire_dead))
-        .route("/leave", post(leave))
-        .route("/transfer-leadership", post(transfer))
-        .route("/transfer-leadership/{peer}", post(transfer))
-        .route("/approve/{peer}", post(approve))
+    let orders = ORDERS
+        .into_iter()
+        .fold(Router::new(), |router, route| router.route(route, post(order)))
         .route("/refused", get(refused_clients))
         .route("/counts", get(counts::page))
         .route("/parts/{round}", get(record_parts))
@@ -124,108 +114,22 @@ pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
         .merge(pages().with_state(observed))
 }
 
-async fn stop(State(state): State<AdminState>) -> Response {
-    state.observed.handle.stop();
-    json(&serde_json::json!({ "stopping": true }))
-}
-
-async fn retire(State(state): State<AdminState>, RawQuery(query): RawQuery) -> Response {
-    if query.as_deref() != Some("force=true") && is_pinned(&state.observed.handle).await {
-        return refused(
-            "retire: its operator's newest statement pins this server, so all rounds would stop. Publish a \
-             statement without it first, or pass --force",
-        );
+async fn order(State(state): State<AdminState>, uri: Uri) -> Response {
+    let handle = state.observed.handle;
+    let route = uri.path_and_query().map_or("", |route| route.as_str());
+    let answer = orders::carry_out(&handle, route, tokio::time::sleep, &Strict).await;
+    if orders::leaves(route, &answer) {
+        drop(tokio::spawn(orders::stop_once_retired(handle, tokio::time::sleep)));
     }
-    retired(&state, None).await
+    respond(answer)
 }
 
-async fn retired(state: &AdminState, dead: Option<PeerId>) -> Response {
-    let handle = &state.observed.handle;
-    let Some(view) = handle.view().await else { return gone() };
-    let Some(server) = view.server() else { return refused("retire: only a server can do that") };
-    // A server that has announced its retirement has waited for dead links already.
-    let is_announced = dead.is_none() && server.own_state() == Some(ServerState::Leaving);
-    let pause = if is_announced { Duration::ZERO } else { DEAD_AFTER };
-    match handle.retire(dead, tokio::time::sleep(pause), &Strict).await {
-        Some(Ok(advice)) => json(&serde_json::json!({ "advice": advice })),
-        Some(Err(refusal)) => not_removed(refusal),
-        None => gone(),
+fn respond(Answer { status, body }: Answer) -> Response {
+    let status = StatusCode::from_u16(status).expect("the node has chosen it");
+    if status == StatusCode::SERVICE_UNAVAILABLE {
+        return gone();
     }
-}
-
-/// Retires this server, and stops it one gossip cycle after the log has the announcement.
-async fn leave(state: State<AdminState>, query: RawQuery) -> Response {
-    let handle = state.observed.handle.clone();
-    let answer = retire(state, query).await;
-    if answer.status().is_success() {
-        drop(tokio::spawn(async move {
-            while let Some(view) = handle.view().await {
-                if is_retiring(&view) {
-                    tokio::time::sleep(view.common().announce_interval).await;
-                    return handle.stop();
-                }
-                tokio::time::sleep(LEAVE_LOOK).await;
-            }
-        }));
-    }
-    answer
-}
-
-fn is_retiring(view: &View) -> bool {
-    matches!(
-        view.server().and_then(|server| server.own_state()),
-        Some(ServerState::Leaving | ServerState::Retired)
-    )
-}
-
-/// Whether the statements in force name this server, and it has not announced its retirement yet.
-async fn is_pinned(handle: &Handle) -> bool {
-    let (Some(view), Some(known)) = (handle.view().await, handle.statements().await) else { return false };
-    !is_retiring(&view) && known.operators.pins(&BTreeSet::new()).servers.contains(&view.common().me)
-}
-
-async fn transfer(State(state): State<AdminState>, peer: Option<Segment<String>>) -> Response {
-    let to = match peer.map(|Segment(peer)| parse_peer(&peer).ok_or(peer)).transpose() {
-        Ok(to) => to,
-        Err(written) => return no_peer(&written),
-    };
-    match state.observed.handle.transfer_leadership(to).await {
-        Some(Ok(to)) => json(&serde_json::json!({ "to": to.to_string() })),
-        Some(Err(refusal)) => refused(&refusal.to_string()),
-        None => gone(),
-    }
-}
-
-async fn retire_dead(State(state): State<AdminState>, Segment(peer): Segment<String>) -> Response {
-    let Some(peer): Option<PeerId> = parse_peer(&peer) else {
-        return no_peer(&peer);
-    };
-    retired(&state, Some(peer)).await
-}
-
-fn no_peer(written: &str) -> Response {
-    wrong(&format!("{written} is not a peer id: expected 64 hexadecimal digits"))
-}
-
-/// Approves an aggregator. It need not be linked or known yet: the server waits for it.
-async fn approve(State(state): State<AdminState>, Segment(peer): Segment<String>) -> Response {
-    let Some(peer): Option<PeerId> = parse_peer(&peer) else {
-        return no_peer(&peer);
-    };
-    let handle = state.observed.handle.clone();
-    let Some(view) = handle.view().await else { return gone() };
-    let Some(view) = view.server() else {
-        return refused("approve an aggregator: only a server can do that");
-    };
-    if view.servers.contains_key(&peer) || peer == view.common.me {
-        return refused(&format!("approve {}: that is a server of this committee", peer.short()));
-    }
-    handle.approve(peer);
-    json(&serde_json::json!({
-        "aggregator": view.common.aggregator.map(|known| known.to_string()),
-        "linked": view.linked.contains(&peer),
-        "listed": view.aggregators.listed.contains(&peer),
-    }))
+    (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// Streams a record and its inputs, which the Python reference implementation audits.
@@ -300,27 +204,12 @@ async fn find(refusals: &Refusals, handle: &Handle, written: &str) -> Result<Pee
 /// The answer of other roles to a request about refusals.
 const NO_SERVER: &str = "only a server can refuse clients";
 
-/// The response to an unsafe removal, with the stable name of the reason.
-fn not_removed(refusal: NoRemoval) -> Response {
-    let said = serde_json::json!({ "refused": refusal.to_string(), "reason": refusal.why.name() });
-    (StatusCode::CONFLICT, json(&said)).into_response()
-}
-
 fn refused(sentence: &str) -> Response {
-    (StatusCode::CONFLICT, json(&serde_json::json!({ "refused": sentence }))).into_response()
+    respond(Answer::refused(sentence))
 }
 
 fn wrong(sentence: &str) -> Response {
-    (StatusCode::BAD_REQUEST, json(&serde_json::json!({ "error": sentence }))).into_response()
-}
-
-/// A node's HTTP response.
-#[derive(Clone, Debug)]
-pub struct Answer {
-    /// The HTTP status code.
-    pub status: u16,
-    /// The body, decoded lossily as UTF-8.
-    pub body: String,
+    respond(Answer::wrong(sentence))
 }
 
 /// Sends a request to the node that uses a state folder: a `POST` with a `payload`, and a `GET` without.

@@ -7,9 +7,10 @@ use clap::builder::PossibleValuesParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand as _};
 use zipnet_core::types::id::Role;
-use zipnet_facts::duration::{Ambiguity, Invalid, parse_lenient};
+use zipnet_facts::duration::{Invalid, parse_lenient};
 use zipnet_facts::variable::Holds;
 use zipnet_facts::{ExitCode, VARIABLES, Variable, pasted};
+pub use zipnet_flags::{Output, argument, duration};
 use zipnet_link::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
 
 use crate::terminal;
@@ -27,52 +28,6 @@ fn after_help() -> String {
 /// The variables that a role reads.
 pub fn variables(role: Role) -> impl Iterator<Item = &'static Variable> {
     VARIABLES.iter().filter(move |variable| variable.roles.contains(&role))
-}
-
-/// The flag that stands for a variable: `ZIPNET_ROUND_PERIOD` is `round-period`, and `RUST_LOG` is `log`.
-fn flag(variable: &Variable) -> String {
-    let name = variable.name.trim_start_matches("ZIPNET_").trim_start_matches("RUST_");
-    name.to_ascii_lowercase().replace('_', "-")
-}
-
-/// The flag for a variable, without a help text.
-#[must_use]
-pub fn argument(variable: &Variable) -> Arg {
-    let argument = Arg::new(variable.name).long(flag(variable));
-    if variable.name == zipnet_facts::variable::PROXY {
-        argument.value_name("URL").value_parser(ProxyFlag)
-    } else {
-        argument.value_name(variable.holds.placeholder())
-    }
-}
-
-/// Refuses a proxy's URL that is empty or has credentials, with an error that does not repeat it.
-#[derive(Clone)]
-struct ProxyFlag;
-
-impl clap::builder::TypedValueParser for ProxyFlag {
-    type Value = String;
-
-    fn parse_ref(
-        &self,
-        _: &Command,
-        _: Option<&Arg>,
-        value: &std::ffi::OsStr,
-    ) -> Result<String, clap::Error> {
-        let url = value.to_string_lossy();
-        let refuse = |text| Err(clap::Error::raw(ErrorKind::ValueValidation, text));
-        if url.contains('@') {
-            return refuse(
-                "--proxy cannot have a user or password, because other users of this\n\
-                 machine can see flags: set the variable ZIPNET_PROXY instead\n",
-            );
-        }
-        // An empty setting counts as unset, so a shell's unset variable would mean a direct connection.
-        if url.is_empty() {
-            return refuse("--proxy is empty: pass a URL like socks5://127.0.0.1:9050, or none\n");
-        }
-        Ok(url.into_owned())
-    }
 }
 
 /// The whole command line of a node.
@@ -166,28 +121,6 @@ pub(crate) struct StdinFlags {
 /// The help text of `build-info`.
 pub const ABOUT_BUILD: &str =
     "Print this binary's version, commit, format versions and default round parameters";
-
-/// The flag `--format`.
-#[derive(Clone, Copy, Debug, clap::Args)]
-pub struct Output {
-    /// Output format.
-    #[arg(long, default_value = "human")]
-    format: Format,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
-enum Format {
-    Human,
-    Json,
-}
-
-impl Output {
-    /// Whether `--format json` was given.
-    #[must_use]
-    pub fn is_json(self) -> bool {
-        self.format == Format::Json
-    }
-}
 
 /// The commands that every binary has, and whose output is made from its command line.
 #[derive(Debug, clap::Subcommand)]
@@ -324,18 +257,6 @@ pub fn binary(role: Role) -> String {
     format!("zipnet-{}", role.name())
 }
 
-/// Parses the value of a duration flag.
-///
-/// # Errors
-/// If it is no duration, or longer than a year.
-pub fn duration(text: &str) -> Result<Duration, String> {
-    if let Some(ambiguity) = Ambiguity::of(text) {
-        return Err(format!("it is ambiguous: {}", ambiguity.advice()));
-    }
-    let time = zipnet_link::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
-    time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
-}
-
 /// Like [`duration`], without its upper limit.
 ///
 /// # Errors
@@ -363,17 +284,14 @@ pub fn peers(text: &str) -> Result<Peers, String> {
     parse_peer_addresses(text).map_err(|form| format!("write {form}"))
 }
 
-/// The largest value of a duration flag.
-const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn times_are_limited_to_a_year() {
-        assert_eq!(duration("525600m"), Ok(TIME_MAX));
-        assert_eq!(duration("8759h59m59.5s500ms"), Ok(TIME_MAX));
+        assert_eq!(duration("525600m"), Ok(Duration::from_secs(365 * 24 * 60 * 60)));
+        assert_eq!(duration("8759h59m59.5s500ms"), Ok(Duration::from_secs(365 * 24 * 60 * 60)));
         assert!(
             ["525601m", "18446744073709551615s", "307445734561825860m"]
                 .iter()
@@ -386,7 +304,7 @@ mod tests {
         for role in Role::ALL {
             command(role).debug_assert();
         }
-        let flag = |name| flag(Variable::named(name).expect("it is a variable"));
+        let flag = |name| argument(Variable::named(name).unwrap()).get_long().unwrap().to_owned();
         assert_eq!([flag("ZIPNET_ROUND_PERIOD"), flag("RUST_LOG")], ["round-period", "log"]);
     }
 

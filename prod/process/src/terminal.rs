@@ -11,7 +11,7 @@ use std::time::Duration;
 use console::Term;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use textwrap::{Options, WordSplitter};
-pub use zipnet_facts::untrusted::escape;
+pub use zipnet_facts::untrusted::{escape, one_line};
 
 /// The first error from writing to standard output.
 static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
@@ -51,12 +51,6 @@ pub fn raw_to_stdout(text: &str) {
 /// Like [`raw_to_stdout`], on a blocking thread.
 pub async fn raw_to_stdout_async(text: String) {
     tokio::task::spawn_blocking(move || raw_to_stdout(&text)).await.unwrap_or_default();
-}
-
-/// Like [`escape`], but also writes line breaks as `\n`, so that untrusted text cannot add lines to the output.
-#[must_use]
-pub fn one_line(text: &str) -> String {
-    escape(text).replace('\n', "\\n")
 }
 
 /// Whether standard output is unusable, because a write has failed or the pipe is closed.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::types::id::{PeerId, Role, Round, UniqueId};
+use zipnet_facts::url::redacted;
 use zipnet_facts::variable::{
     CADENCE, DESCRIPTOR, LAYOUT, MAX_MESSAGE_BYTES, MESSAGE, NUM_SLOTS, ROW_BYTES, SECRET_FILE, SEND_DELAY,
     SEND_DELAY_MOST, SLOT_BYTES, TAG_LEN, TEST_SWITCH,
@@ -25,7 +26,6 @@ use zipnet_reader::{ARCHIVE_WAIT, Downloader, MemberStart, Position, Positions, 
 use zipnet_transport::addresses::{default_folder, homes};
 use zipnet_transport::archive::Source;
 use zipnet_transport::attestation::Trust;
-use zipnet_transport::http::redacted;
 use zipnet_transport::settings::{CONFIG, Sources, UnreadableFile, read_named_files};
 use zipnet_transport::shared_reading::RunningClient;
 use zipnet_transport::{environment, platform, proxy};

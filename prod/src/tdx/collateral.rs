@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::collateral::Validity;
@@ -10,7 +11,6 @@ use zipnet_tdx::verifier::Verifier;
 
 use super::input::read_collateral;
 use super::text::{line, span};
-use crate::error::{Context as _, Outcome};
 use crate::tdx::arguments::At;
 
 mod fetch;

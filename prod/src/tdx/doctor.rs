@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::json;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::measurement::ReportData;
@@ -14,7 +15,6 @@ use zipnet_transport::platform::service::{DEVICE, Service};
 
 use super::quote_service::{self, ServiceFlag};
 use super::text::line;
-use crate::error::{CliError, Context as _, Outcome};
 use crate::files;
 
 /// How long a test quote may take.

@@ -1,6 +1,6 @@
 //! `zipnet-tdx image`: builds guest images from source, and boots them in a virtual machine.
 
-use crate::error::Outcome;
+use zipnet_operator::error::Outcome;
 
 mod boot;
 mod build;

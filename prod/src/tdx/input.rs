@@ -4,14 +4,13 @@ use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use zipnet_facts::pasted;
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_process::terminal;
 use zipnet_tdx::collateral::{COLLATERAL_BYTES_MAX, Collateral, Selection};
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::{MANIFEST_BYTES_MAX, SignedManifest};
 use zipnet_tdx::quote::text;
 use zipnet_tdx::verifier::Verifier;
-
-use crate::error::{CliError, Context as _};
 
 /// Leaves room for hex in UTF-16, and for an event log beside the quote in JSON.
 const FILE_BYTES_MAX: usize = 4 << 20;

@@ -1,10 +1,10 @@
 //! `zipnet-tdx manifest`: release manifests, which list the admitted images. Each subcommand has its own module.
 
+use zipnet_operator::error::Outcome;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::manifest::Release;
 
 use super::text::span;
-use crate::error::Outcome;
 
 mod check;
 mod key;

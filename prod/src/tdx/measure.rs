@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
 
 use super::input::read;
 use super::text::line;
-use crate::error::{Context as _, Outcome};
 
 /// Compute a firmware file's two possible launch measurements (MR_TD); the host's kernel decides which one a guest
 /// gets.

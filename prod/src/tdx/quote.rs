@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::quote::Quote;
 
 use super::input::{MALFORMED_QUOTE, read_quote};
 use super::text::line;
-use crate::error::{Context as _, Outcome};
 
 /// The bits of a trust domain's attributes that operators act on.
 const ATTRIBUTES: [(u32, &str); 4] =

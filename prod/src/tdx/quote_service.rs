@@ -1,8 +1,7 @@
 //! Finds Intel's quote service (`qgsd`) on a TDX host.
 
+use zipnet_operator::error::CliError;
 use zipnet_transport::platform::service::Service;
-
-use crate::error::CliError;
 
 /// `--quote-service`, for commands that run on a host.
 #[derive(clap::Args)]

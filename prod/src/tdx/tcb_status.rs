@@ -4,6 +4,8 @@
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
+use zipnet_flags::digits;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::collateral::{Collateral, Validity};
@@ -16,8 +18,6 @@ use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::input::{read_all_collateral, read_manifest, read_quote};
 use super::text::{line, span};
-use crate::digits;
-use crate::error::{CliError, Context as _, Outcome};
 use crate::tdx::arguments::At;
 
 /// Show the patch level (TCB status) of each quote's platform according to the collateral files that you pass, and

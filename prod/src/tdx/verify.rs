@@ -7,7 +7,9 @@ use serde_json::{Value, json};
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
+use zipnet_flags::digits;
 use zipnet_link::config::parse_peer;
+use zipnet_operator::error::Outcome;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 use zipnet_tdx::date::Date;
@@ -18,8 +20,6 @@ use zipnet_tdx::refused::Refused;
 use zipnet_tdx::verifier::{Genuine, Verifier};
 
 use super::input::{read_all_collateral, read_manifest, read_quote};
-use crate::digits;
-use crate::error::Outcome;
 use crate::tdx::arguments::At;
 
 /// Verify that a quote is genuine, that a signed manifest admits its image and platform, and, without

@@ -12,6 +12,7 @@ use serde_json::json;
 use zipnet_facts::ExitCode;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::is_test;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::flags::{self, Output, Peers};
 use zipnet_process::terminal;
 use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
@@ -19,7 +20,6 @@ use zipnet_reports_format::Exit;
 
 use self::inputs::Inputs;
 use super::descriptor;
-use crate::error::{CliError, Context as _, Outcome};
 
 /// Check that the audit logs of an instance are intact and complete, and show no violation of the protocol; works
 /// offline.

@@ -3,10 +3,9 @@
 use std::path::PathBuf;
 
 use zipnet_facts::formats::{MACHINE, NETWORK, SECRETS, STATE, STORED, WIRE};
+use zipnet_operator::error::Outcome;
 use zipnet_process::about::About;
 use zipnet_process::terminal;
-
-use crate::error::Outcome;
 
 mod source;
 

@@ -1,12 +1,8 @@
 //! `zipnet descriptor`: instance descriptors, and the signed statements in which operators name their servers.
 //!
-//! Each subcommand has a module of its name. `changes` tells what an edit changes, and which edits need `--force`.
-//! `comparison` shows a new descriptor to those who must consent, and `client_settings` has the flags of those settings.
-//! `adoption` merges statements. This file reads and writes both kinds of document.
+//! Each subcommand has a module of its name, and `comparison` shows a new descriptor to those who must consent. This file
+//! reads and writes both kinds of document.
 
-pub(super) mod adoption;
-pub(super) mod changes;
-pub(super) mod client_settings;
 pub(super) mod comparison;
 pub(super) mod create;
 mod history;
@@ -23,14 +19,14 @@ use std::path::Path;
 use zipnet_core::signatures::descriptor::{Operators, Statement};
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::descriptor::{Descriptor, Unreadable, parse_statement};
+use zipnet_operator::descriptor::{self, adoption, changes, client_settings, summary};
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::file_names;
+use zipnet_operator::writes::Files;
 use zipnet_process::terminal;
 
-pub(super) use self::create::with_defaults;
-pub(super) use self::sign::last_statement_path;
-use super::file_names;
-use super::writes::Files;
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
+use crate::tool::system::host;
 
 /// The name of a descriptor in the folders that `zipnet init` and `zipnet local` write.
 pub(super) const FILE: &str = file_names::DESCRIPTOR;
@@ -62,13 +58,13 @@ pub(super) async fn run(command: &Command, environment: &BTreeMap<String, String
 /// The operators of a descriptor that pins enough servers.
 pub(super) fn operators(path: &Path) -> Result<Operators, CliError> {
     let descriptor = read(path, Descriptor::parse)?;
-    show::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
+    summary::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
 }
 
 /// Keeps `zipnet deployment` from changing a descriptor, if it is in a deployment folder, until the result is dropped.
 fn lock_folder_of(descriptor: &Path) -> Result<Option<impl Sized + use<>>, CliError> {
     let folder = descriptor.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    folder.join(file_names::DESCRIPTION).exists().then(|| Files::lock(folder)).transpose()
+    folder.join(file_names::DESCRIPTION).exists().then(|| Files::lock(&host(), folder)).transpose()
 }
 
 /// A file of either kind.
@@ -104,17 +100,7 @@ impl Document {
 }
 
 pub(super) fn read<T>(path: &Path, parse: fn(&str) -> Result<T, Unreadable>) -> Result<T, CliError> {
-    let text = zipnet_input::text(path, zipnet_input::FILE_BYTES_MAX).path_context("failed to read", path)?;
-    for warning in Descriptor::warnings(&text) {
-        terminal::to_stderr(&format!("warning: {}: {warning}", path.display()));
-    }
-    if text.lines().any(|line| line.trim() == "[descriptor]") {
-        bail!(
-            "{} is the operators' description.\nMembers and readers need the file {FILE} from them.",
-            path.display()
-        );
-    }
-    parse(&text).path_context("failed to read", path)
+    descriptor::read(&host(), path, parse)
 }
 
 /// Where a result goes: the file of `--to`, or standard output.

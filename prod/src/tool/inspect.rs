@@ -7,5 +7,4 @@ pub(super) mod parts;
 pub(super) mod plan;
 pub(super) mod rounds;
 pub(super) mod status;
-pub(super) mod wait;
 mod watch;

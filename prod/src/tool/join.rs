@@ -30,7 +30,14 @@ use clap::value_parser;
 use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::duration::canonical;
 use zipnet_facts::pasted;
+use zipnet_flags::table::Values;
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::descriptor::Fingerprint;
+use zipnet_operator::descriptor::summary::announcement;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::shell::word;
+use zipnet_operator::words::{DISCARDS, fill, warn};
+use zipnet_operator::{check_destination, member_request};
 use zipnet_process::{core_dumps, flags, terminal};
 
 pub(super) use self::board::Membership;
@@ -42,17 +49,11 @@ use self::proxy::{MemberProxy, StoredProxyFlag};
 pub(super) use self::reading::member_access;
 use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
-use super::deployment::rules::request::{Request, member_request};
-use super::descriptor::show::announcement;
-use super::descriptor::verify::Fingerprint;
 use super::memberships::location::Locations;
-use super::memberships::{self, DISCARDS, KnownMembership};
-use super::shell::word;
+use super::memberships::{self, KnownMembership};
 use super::{descriptor, signals};
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
-use crate::tool::table::Values;
-use crate::tool::words::{fill, warn};
+use crate::tool::system::host;
 
 /// Run a member's client, and serve a local web page for reading and publishing messages.
 #[derive(clap::Args)]
@@ -176,7 +177,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     proxy.store(&path)?;
     proxy.begin_use(&folder);
     // A member who leaves can be identified, so a full disk must not stop it.
-    upgrade::upgrade(&folder, environment).await.unwrap_or_else(|error| warn(&error.to_string()));
+    upgrade::upgrade(&folder, environment).await.unwrap_or_else(|error| warn(&host(), &error.to_string()));
     let period = keep::at_start(&path, period);
     folder.keep(&descriptor)?;
     let (secret, peer) = folder.identity()?;
@@ -186,7 +187,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     terminal::to_stdout(&format!("instance: {instance}\n{}\n\n", announcement(&descriptor)));
     match folder.write_request(&membership.request) {
         Ok(request) => show_request(&request),
-        Err(error) => warn(&error.to_string()),
+        Err(error) => warn(&host(), &error.to_string()),
     }
 
     say(
@@ -198,7 +199,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     warn_of_remote_use(environment);
 
     if installs {
-        warnings.iter().for_each(|warning| warn(warning));
+        warnings.iter().for_each(|warning| warn(&host(), warning));
         // The service knows only the stored period.
         period.store(&path).path_context("failed to store the period in", &path)?;
         let arguments = [service_arguments(arguments, &folder), settings.words()?].concat();
@@ -220,7 +221,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     core_dumps::turn_off().context("failed to turn off core dumps")?;
     let page = Page::bind(arguments.port.unwrap_or(0)).await?;
     let address = page.address();
-    let is_noted = folder.write_page(&address).inspect_err(|error| warn(&error.to_string())).is_ok();
+    let is_noted = folder.write_page(&address).inspect_err(|error| warn(&host(), &error.to_string())).is_ok();
     show_page(&address);
 
     let memory = Some(Memory::new(folder.files(), period));
@@ -259,7 +260,7 @@ fn request(
     let text = member_request(instance, peer);
     folder.map(|folder| folder.write_request(&text)).transpose()?;
     if let Some(copy) = copy {
-        Request::check_destination(copy, peer)?;
+        check_destination(&host(), copy, peer)?;
         files::replace(copy, text.as_bytes()).path_context("failed to write", copy)?;
     }
     let is_found = locations.choose(None, None).is_ok_and(|found| found == path);

@@ -10,15 +10,12 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use percent_encoding::percent_decode_str;
+use zipnet_operator::file_names::DESCRIPTOR;
 
 use self::state_roots::StateRoots;
-use super::file_names::DESCRIPTOR;
 
 /// The name of the default folder, among the state folders of its instance.
 pub(super) const FOLDER: &str = "member";
-
-/// Follows all advice to restart the program, whether or not a message waits.
-pub(super) const DISCARDS: &str = "Restarting zipnet join discards any waiting messages.";
 
 /// The state folder of the member's client.
 pub(super) const CLIENT: &str = "client";

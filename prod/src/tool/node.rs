@@ -1,88 +1,18 @@
-//! Finds the running node that a command's flags select, and sends it requests.
-//!
-//! `arguments` defines those flags, and `status` interprets the node's status page.
+//! Finds the running node that a command's flags select.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use serde::de::DeserializeOwned;
 use serde_json::Value;
-use zipnet_core::types::id::{PeerId, Role};
-use zipnet_link::control::KnownOffers;
+use zipnet_core::types::id::Role;
+use zipnet_operator::error::CliError;
+use zipnet_operator::node::arguments::{NodeFlags, Query};
+use zipnet_operator::node::{NotFound, Target};
 use zipnet_process::admin;
 use zipnet_transport::addresses::instance_folder;
 
-use self::arguments::{NodeFlags, Query};
 use super::memberships;
-use crate::error::{CliError, Context as _, bail};
-
-pub(super) mod arguments;
-pub(super) mod status;
-
-/// Why no node was found.
-pub(super) enum NotFound {
-    /// The node does not answer. It may be starting, so a retry can succeed.
-    Silent(CliError),
-    /// The flags select no node, a node of another instance, or several nodes.
-    Wrong(CliError),
-}
-
-impl From<NotFound> for CliError {
-    fn from(reason: NotFound) -> Self {
-        match reason {
-            NotFound::Silent(error) | NotFound::Wrong(error) => error,
-        }
-    }
-}
-
-/// A node whose pages are read.
-pub(super) enum Target {
-    /// A node on this machine, by its state folder.
-    Folder(PathBuf),
-    /// A node at the `host:port` of its `ZIPNET_METRICS`.
-    Endpoint(String),
-}
-
-impl std::fmt::Display for Target {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Folder(folder) => folder.display().fmt(f),
-            Self::Endpoint(endpoint) => f.write_str(endpoint),
-        }
-    }
-}
-
-impl Target {
-    pub(super) async fn ask(&self, path: &str) -> Result<admin::Answer, CliError> {
-        match self {
-            Self::Folder(folder) => Ok(admin::ask(folder, path, None).await?),
-            Self::Endpoint(endpoint) => Ok(admin::ask_remote(endpoint, path).await?),
-        }
-    }
-
-    /// The body of a page. Any status other than 200 is an error.
-    pub(super) async fn text(&self, path: &str) -> Result<String, CliError> {
-        match self.ask(path).await? {
-            admin::Answer { status: 200, body } => Ok(body),
-            admin::Answer { status: 404, body } if body.is_empty() || matches!(self, Self::Endpoint(_)) => {
-                Err(format!("{self} has no page {path}: it is not a zipnet node, or it runs another release")
-                    .into())
-            }
-            admin::Answer { body, .. } => Err(body.trim().chars().take(500).collect::<String>().into()),
-        }
-    }
-
-    /// What a server's operator calls the members. It is empty for any other node, and over the network.
-    pub(super) async fn member_names(&self) -> BTreeMap<PeerId, String> {
-        let KnownOffers { own, .. } = self.page("/offers").await.unwrap_or_default();
-        own.map(|offer| offer.names().members).unwrap_or_default()
-    }
-
-    /// A page, parsed as JSON.
-    pub(super) async fn page<T: DeserializeOwned>(&self, path: &str) -> Result<T, CliError> {
-        serde_json::from_str(&self.text(path).await?).context("failed to read the answer of the node")
-    }
-}
+use crate::tool::system::host;
 
 /// The node that the flags of a read-only command select.
 ///
@@ -93,9 +23,14 @@ pub(super) async fn target(
     environment: &BTreeMap<String, String>,
 ) -> Result<Target, NotFound> {
     match &query.endpoint {
-        Some(endpoint) => Ok(Target::Endpoint(endpoint.clone())),
-        None => find(&query.node, environment).await.map(Target::Folder),
+        Some(endpoint) => Ok(Target::remote(&host(), endpoint)),
+        None => find(&query.node, environment).await.map(|folder| local(&folder)),
     }
+}
+
+/// The node that uses a state folder.
+pub(super) fn local(folder: &Path) -> Target {
+    Target::local(&host(), folder)
 }
 
 /// The state folder of the node that the flags select. With `--instance`, the node must confirm that it belongs to it.
@@ -128,9 +63,10 @@ pub(super) async fn find_role(
     for folder in folders(&parent) {
         // A killed node leaves its socket behind.
         let fits = match role {
-            Some(role) => {
-                page::<Value>(&folder, "/status").await.is_ok_and(|status| status["role"] == role.name())
-            }
+            Some(role) => local(&folder)
+                .page::<Value>("/status")
+                .await
+                .is_ok_and(|status| status["role"] == role.name()),
             None => admin::is_answered(&folder).await,
         };
         if fits {
@@ -222,7 +158,7 @@ fn only(mut found: Vec<PathBuf>, what: &str) -> Result<PathBuf, NotFound> {
 
 /// Checks that the node in a folder reports this instance.
 async fn belongs(folder: &Path, instance: &str) -> Result<(), NotFound> {
-    let status: Value = page(folder, "/status").await.map_err(NotFound::Silent)?;
+    let status: Value = local(folder).page("/status").await.map_err(NotFound::Silent)?;
     match status["instance"].as_str() {
         Some(said) if said == instance => Ok(()),
         said => Err(NotFound::Wrong(
@@ -234,38 +170,4 @@ async fn belongs(folder: &Path, instance: &str) -> Result<(), NotFound> {
             .into(),
         )),
     }
-}
-
-/// Fetches a JSON page through the admin socket.
-///
-/// # Errors
-/// If the node does not answer, or answers with an error.
-pub(super) async fn page<T: DeserializeOwned>(folder: &Path, path: &str) -> Result<T, CliError> {
-    Target::Folder(folder.to_owned()).page(path).await
-}
-
-/// Sends a `POST` request through the admin socket. The inner result is the node's response or its refusal.
-///
-/// # Errors
-/// If the node does not answer, or does not know the request.
-pub(super) async fn order(folder: &Path, path: &str) -> Result<Result<Value, CliError>, CliError> {
-    order_with(folder, path, Vec::new()).await
-}
-
-/// Like [`order`], with a body.
-pub(super) async fn order_with(
-    folder: &Path,
-    path: &str,
-    body: Vec<u8>,
-) -> Result<Result<Value, CliError>, CliError> {
-    let answer = admin::ask(folder, path, Some(body)).await?;
-    if answer.status == 404 {
-        bail!("the node does not support this command: it runs an earlier release");
-    }
-    let page: Value = serde_json::from_str(&answer.body).unwrap_or_default();
-    if !matches!(answer.status, 200 | 202) {
-        let sentence = page["refused"].as_str().or(page["error"].as_str()).unwrap_or(answer.body.trim());
-        return Ok(Err(sentence.into()));
-    }
-    Ok(Ok(page))
 }

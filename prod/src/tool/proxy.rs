@@ -7,30 +7,14 @@ use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use clap::Arg;
-use zipnet_facts::Variable;
 use zipnet_facts::variable::PROXY;
 use zipnet_link::config::{ConfigError, ProxyChoice, ProxySettings};
-use zipnet_process::flags;
+use zipnet_operator::error::CliError;
+use zipnet_operator::words::fill;
 use zipnet_transport::addresses::homes;
 use zipnet_transport::proxy::{self, COPY};
 
 use super::memberships;
-use crate::error::CliError;
-use crate::tool::table::Table;
-use crate::tool::words::fill;
-
-/// The flag of a command that does not store its choice.
-pub(crate) struct ProxyFlag;
-
-impl Table for ProxyFlag {
-    fn arguments() -> impl Iterator<Item = Arg> {
-        let help = "Connect only through this proxy, or directly with `none` [default: that of ZIPNET_PROXY, \
-                    all_proxy or the last zipnet join]";
-        let variable = Variable::named(PROXY).expect("it is in the table");
-        std::iter::once(flags::argument(variable).help(help))
-    }
-}
 
 /// Chooses for a command with the flag [`ProxyFlag`]. `folder` has the key with which it dials.
 pub(super) fn choose(

@@ -1,8 +1,7 @@
 //! The signals that end a long-running command.
 
 use tokio::signal::unix::{SignalKind, signal};
-
-use crate::error::{CliError, Context as _};
+use zipnet_operator::error::{CliError, Context as _};
 
 /// Returns a future that completes on SIGINT, SIGTERM or SIGHUP. Call this before starting anything that needs cleanup.
 pub(super) fn termination() -> Result<impl Future<Output = ()>, CliError> {

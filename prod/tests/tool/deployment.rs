@@ -97,7 +97,7 @@ impl Folder {
     }
 
     fn settings(&self, node: &str) -> BTreeMap<String, String> {
-        let settings = zipnet_transport::environment::read(&self.read(&format!("{node}/node.env"))).unwrap();
+        let settings = zipnet_link::config::env_file::read(&self.read(&format!("{node}/node.env"))).unwrap();
         settings.into_iter().map(|it| (it.name.trim_start_matches("ZIPNET_").to_owned(), it.value)).collect()
     }
 

@@ -10,6 +10,7 @@ use ureq::config::Config;
 use ureq::http::{HeaderMap, Response, Uri};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
 use ureq::{Agent, Body, Proxy, ProxyProtocol};
+use zipnet_facts::url::split_user;
 use zipnet_link::config::ProxyChoice;
 
 use crate::proxy::Isolation;
@@ -220,22 +221,6 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     text.parse().ok().map(Duration::from_secs).or_else(until_date)
 }
 
-/// A URL without its user, password, query and fragment. A path loses only what looks like a query.
-#[must_use]
-pub fn redacted(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else {
-        return url
-            .split_once('?')
-            .filter(|(_, query)| query.contains('='))
-            .map_or(url, |(path, _)| path)
-            .to_owned();
-    };
-    // A password may contain unescaped delimiters, and a query an `@`.
-    let (public, private) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
-    let is_ambiguous = private.contains('@') && !public.contains('/');
-    format!("{scheme}://{}", if is_ambiguous { "(hidden)" } else { split_user(public).1 })
-}
-
 /// ureq would dial the default port instead.
 fn has_invalid_port(uri: &Uri) -> bool {
     uri.authority()
@@ -250,10 +235,6 @@ fn invalid_redirect() -> io::Error {
     io::Error::other("the server redirects to an invalid URL")
 }
 
-fn split_user(authority: &str) -> (Option<&str>, &str) {
-    authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host))
-}
-
 /// The value of an authorization header for a URL's `user:password`.
 fn basic(user: &str) -> String {
     let colon = (!user.contains(':')).then_some(b':');
@@ -263,23 +244,4 @@ fn basic(user: &str) -> String {
 /// The value of an authorization header for a decoded `user:password`.
 pub(crate) fn basic_authorization(credentials: &[u8]) -> String {
     format!("Basic {}", BASE64_STANDARD.encode(credentials))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_credential_is_shown() {
-        for (url, shown) in [
-            ("https://u:secret@a.example/x?sig=secret", "https://a.example/x"),
-            ("https://u:sec/ret@a.example/x#secret", "https://a.example/x"),
-            ("https://a.example/x?id=a@secret", "https://a.example/x"),
-            ("https://u:sec?ret@a.example/x", "https://(hidden)"),
-            ("a.example/x?sig=secret", "a.example/x"),
-            ("/srv/what?", "/srv/what?"),
-        ] {
-            assert_eq!(redacted(url), shown);
-        }
-    }
 }

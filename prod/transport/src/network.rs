@@ -26,6 +26,7 @@ use tokio::time::{Instant, timeout};
 use zipnet_core::crypto::key::Identity;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
+use zipnet_link::admin::orders::DEAD_AFTER;
 use zipnet_link::config::Proxy;
 use zipnet_link::connection::allowance::Allowance;
 use zipnet_link::connection::gossip::DATAGRAM_BYTES_MAX;
@@ -61,9 +62,6 @@ use listener::{Listener, TcpAcceptor};
 use tunnel::Tunnels;
 pub use unanswered::Unanswered;
 
-/// How long a connection to a dead peer can appear alive. The first packet sent after the peer goes silent restarts the
-/// idle timer, and that happens with the next keep-alive at the latest.
-pub const DEAD_AFTER: Duration = Duration::from_secs(14);
 const _: () = assert!(DEAD_AFTER.as_secs() > IDLE_TIMEOUT.as_secs() + KEEP_ALIVE.as_secs());
 /// The interval between keep-alives on an idle connection.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);

@@ -8,10 +8,10 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{ALLOWED_CLIENTS, ALLOWED_SERVERS, Holds, PROXY, SECRET_FILE, TEST_SWITCH};
 use zipnet_input::FILE_BYTES_MAX;
-use zipnet_link::config::{ConfigError, ProxySettings, ProxySource, is_plain_name, is_plain_value};
-use zipnet_link::config::{content_key, read_files};
-
-use crate::environment::{self, Setting};
+use zipnet_link::config::env_file::{self, Setting};
+use zipnet_link::config::{
+    ConfigError, ProxySettings, ProxySource, content_key, is_plain_name, is_plain_value, read_files,
+};
 
 /// The variable for `--config`. It names the configuration file, and is not a setting itself.
 pub const CONFIG: &str = "ZIPNET_CONFIG";
@@ -221,8 +221,7 @@ pub fn read(path: &Path) -> Result<Vec<Setting>, UnreadableFile> {
     let unreadable = |reasons| UnreadableFile { path: shown(path), reasons };
     let text =
         zipnet_input::text(path, FILE_BYTES_MAX).map_err(|reason| unreadable(vec![reason.to_string()]))?;
-    environment::read(&text)
-        .map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
+    env_file::read(&text).map_err(|mistakes| unreadable(mistakes.iter().map(ToString::to_string).collect()))
 }
 
 /// The path for use in messages, or a placeholder if it is unsafe to print.

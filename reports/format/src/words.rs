@@ -1,21 +1,9 @@
 //! Formats numbers, durations and untrusted text for reports and terminals.
 
+pub use zipnet_facts::plural::{counted, counted_len};
 pub use zipnet_facts::untrusted::replace as printable;
 
 use crate::Seconds;
-
-/// [`counted`] for the length of a list.
-#[must_use]
-pub fn counted_len(count: usize, what: &str) -> String {
-    counted(u64::try_from(count).unwrap_or(u64::MAX), what)
-}
-
-/// `1 run`, `2 runs`.
-#[must_use]
-pub fn counted(count: u64, what: &str) -> String {
-    let plural = if count == 1 { "" } else { "s" };
-    format!("{count} {what}{plural}")
-}
 
 /// A length of time as people read it: `12.3 s`, `4 m 05 s`, `1 h 52 m`.
 #[must_use]

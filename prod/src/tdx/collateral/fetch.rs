@@ -8,7 +8,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::ArgGroup;
+use zipnet_flags::digits;
 use zipnet_input::Replacement;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::{flags, terminal};
 use zipnet_tdx::collateral::{Collateral, PckCa, Validity, Verified};
 use zipnet_tdx::measurement::Fmspc;
@@ -17,8 +19,6 @@ use zipnet_transport::attestation::is_early;
 
 use self::http::Client;
 use self::pcs::{Request, Service};
-use crate::digits;
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::arguments::At;
 use crate::tdx::input::{read_collateral, read_quote};
 

@@ -12,13 +12,13 @@ use tokio::process::{Child, Command as Process};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use zipnet_channel::host::Guest;
 use zipnet_facts::ExitCode;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::{flags, terminal};
 use zipnet_transport::platform::service::Service;
 use zipnet_world::disk::Folder;
 
 use self::host_folder::HostFolder;
 use self::qemu::QEMU;
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::quote_service::{self, ServiceFlag};
 
 mod host_folder;

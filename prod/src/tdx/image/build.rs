@@ -6,6 +6,7 @@ use std::{fs, io};
 use serde_json::json;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::STATE_DIR;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 use zipnet_tdx::date::{DAY, Date};
 use zipnet_tdx::firmware::{FIRMWARE_BYTES_MAX, Firmware, Order};
@@ -13,7 +14,6 @@ use zipnet_tdx::manifest::Release;
 use zipnet_tdx::uki::{Registers, UKI_BYTES_MAX};
 use zipnet_transport::attestation::now;
 
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tdx::input::{read, read_text};
 use crate::tdx::text::line;

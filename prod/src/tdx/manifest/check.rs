@@ -2,13 +2,13 @@
 
 use std::path::PathBuf;
 
+use zipnet_flags::digits;
+use zipnet_operator::error::Outcome;
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseKey;
 use zipnet_transport::attestation;
 
 use super::standing;
-use crate::digits;
-use crate::error::Outcome;
 use crate::tdx::arguments::At;
 use crate::tdx::input::read_manifest;
 

@@ -2,10 +2,10 @@
 
 use std::path::PathBuf;
 
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
-use crate::error::{Context as _, Outcome};
 use crate::files;
 
 /// Create a release key: write the private key to a file and print the public key.

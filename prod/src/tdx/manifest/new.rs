@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use zipnet_facts::pasted;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 use zipnet_tdx::date::Date;
 use zipnet_tdx::firmware::Order;
@@ -15,7 +16,6 @@ use zipnet_tdx::tcb::Status;
 use zipnet_tdx::uki::Registers;
 use zipnet_transport::attestation::now;
 
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tdx::input::{MALFORMED_QUOTE, read_manifest, read_quote, read_text};
 
 /// Labels and their MR_TD values.

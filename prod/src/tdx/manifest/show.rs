@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use serde_json::json;
+use zipnet_operator::error::Outcome;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 
 use super::standing;
-use crate::error::Outcome;
 use crate::tdx::arguments::At;
 use crate::tdx::input::read_manifest;
 use crate::tdx::text::line;

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use zipnet_core::crypto::key::NodeSecret;
 use zipnet_link::config::parse_peer;
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
-use crate::error::{Context as _, Outcome};
 use crate::tdx::input::{read_manifest, read_text};
 
 /// Sign a manifest and print it.

@@ -7,9 +7,9 @@ use std::process::{Output, Stdio};
 use std::time::Duration;
 
 use tokio::process::Command;
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_process::about::About;
 
-use crate::error::{CliError, Context as _};
 use crate::files;
 
 /// The most that is read of a file. Saved build-info has less than a kilobyte.

@@ -12,14 +12,14 @@ use zipnet_core::layout::params::{Layout, RoundParams};
 use zipnet_core::machine::Outcome as Fate;
 use zipnet_core::types::id::Role;
 use zipnet_link::status::Status;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::node::arguments::NodeFlags;
 use zipnet_process::admin::{PENDING, Published};
 use zipnet_process::flags::{self, Output};
 use zipnet_process::{core_dumps, lines, terminal};
 use zipnet_transport::presence::just_joined;
 
-use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::node::arguments::NodeFlags;
-use crate::tool::node::{self, order_with, page};
+use crate::tool::node;
 
 /// How many lines are handed over before the outcome of the first. The client's queue has room for more.
 const LINES_AHEAD_MAX: usize = 500;
@@ -59,7 +59,7 @@ pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     }
     warn_of_remote_use(environment);
     let folder = node::find_role(&arguments.node, environment, Some(Role::Client)).await?;
-    let status: Status = page(&folder, "/status").await?;
+    let status: Status = node::local(&folder).page("/status").await?;
     if status.role != Role::Client.name() {
         bail!("the node in {} is not a client: its role is {}", folder.display(), status.role);
     }
@@ -162,12 +162,12 @@ async fn queue(
     has_just_warned: bool,
 ) -> Result<Queued, CliError> {
     // The client may have been absent since the previous line of the input.
-    let status: Status = page(folder, "/status").await?;
+    let status: Status = node::local(folder).page("/status").await?;
     let has_warned = if has_just_warned { just_joined(&status).is_some() } else { warn(&status) };
 
     let within = arguments.within.map(|within| within.saturating_mul(ahead + 1));
     let query = within.map(|within| format!("?within_ms={}", within.as_millis())).unwrap_or_default();
-    let queued = order_with(folder, &format!("/publish{query}"), message).await?;
+    let queued = node::local(folder).order_with(&format!("/publish{query}"), message).await?;
     Ok(Queued { path: format!("/publish/{}", queued.failed_to()?["request"]), has_warned })
 }
 
@@ -176,7 +176,7 @@ async fn report(folder: &Path, params: &RoundParams, queued: Queued, arguments: 
     let Queued { path, mut has_warned } = queued;
     let mut published = Published::named(PENDING);
     while published.outcome == PENDING {
-        published = page(folder, &path).await.unwrap_or_else(|reason| {
+        published = node::local(folder).page(&path).await.unwrap_or_else(|reason| {
             terminal::to_stderr(&format!(
                 "error: the client accepted the message, but did not report its outcome: {reason}\n\
                  It may still answer GET {path}"
@@ -185,7 +185,7 @@ async fn report(folder: &Path, params: &RoundParams, queued: Queued, arguments: 
         });
         // The client may also have been absent while the message waited.
         if !has_warned && published.outcome != Fate::Dropped.name() {
-            has_warned = page(folder, "/status").await.is_ok_and(|status| warn(&status));
+            has_warned = node::local(folder).page("/status").await.is_ok_and(|status| warn(&status));
         }
     }
     if arguments.output.is_json() {

@@ -8,12 +8,12 @@ use serde::Deserialize;
 use serde_json::Value;
 use zipnet_facts::pasted;
 use zipnet_link::status::Status;
+use zipnet_operator::error::{Outcome, bail};
+use zipnet_operator::node::arguments::NodeFlags;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 
-use crate::error::{Outcome, bail};
-use crate::tool::node::arguments::NodeFlags;
-use crate::tool::node::{self, Target, order, page};
+use crate::tool::node;
 
 /// A server's `/refused` page.
 #[derive(Debug, Deserialize)]
@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     let folder = &node::find(&arguments.node, environment).await?;
     let Some(written) = &arguments.client else { return list(folder, arguments).await };
-    let mut names = Target::Folder(folder.clone()).member_names().await;
+    let mut names = node::local(folder).member_names().await;
     names.retain(|_, name| name == written);
     let client = &match Vec::from_iter(names.keys())[..] {
         [] => pasted::digits(written),
@@ -62,11 +62,11 @@ pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         );
     }
     let path = format!("/{}/{client}", if withdraw { "unrefuse" } else { "refuse" });
-    let before: Status = page(folder, "/status").await?;
-    let answer = order(folder, &path).await??;
+    let before: Status = node::local(folder).page("/status").await?;
+    let answer = node::local(folder).order(&path).await??;
     let (client, is_changed) = (answer["client"].as_str().unwrap_or(client), answer["changed"] == true);
     // The list has been changed, so a server that has stopped since is no error.
-    let list: Option<List> = if withdraw { None } else { page(folder, "/refused").await.ok() };
+    let list: Option<List> = if withdraw { None } else { node::local(folder).page("/refused").await.ok() };
     let quota = list.as_ref().and_then(beyond_quota);
     terminal::to_stderr(&match (is_changed, withdraw) {
         (true, false) if list.as_ref().is_some_and(|list| is_unknown(list, client)) => format!(
@@ -122,11 +122,11 @@ fn below_floor(status: &Status) -> Option<String> {
 
 async fn list(folder: &Path, arguments: &Arguments) -> Outcome {
     if arguments.output.is_json() {
-        let page: Value = page(folder, "/refused").await?;
+        let page: Value = node::local(folder).page("/refused").await?;
         terminal::raw_to_stdout(&format!("{page}\n"));
         return Ok(0);
     }
-    let list: List = page(folder, "/refused").await?;
+    let list: List = node::local(folder).page("/refused").await?;
     let mut text = format!("{:<66}state\n", "client");
     for Listed { client, refused, registered } in list.clients {
         let state = match (refused, registered) {

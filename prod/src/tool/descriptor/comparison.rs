@@ -1,9 +1,9 @@
 //! What an operator or a member is shown before consenting to a new fingerprint.
 
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::descriptor::summary::{parameter_rows, row};
 
 use super::changes::operators_only_in;
-use super::show::{parameter_rows, row};
 
 /// The operators that leave and enter, with their servers, and everything else that changes the fingerprint.
 pub(in crate::tool) fn differences(old: &Descriptor, new: &Descriptor) -> Vec<String> {

@@ -3,28 +3,23 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use clap::value_parser;
-use zipnet_core::checks::Strict;
-use zipnet_core::layout::params::RoundParams;
-use zipnet_core::signatures::descriptor::{Operators, Statement};
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
-use zipnet_core::types::instance::Instance;
-use zipnet_core::wire::registry::CLIENTS_MAX;
-use zipnet_facts::Variable;
-use zipnet_facts::variable::UNIVERSE;
-use zipnet_link::config::descriptor::{ClientSettings, Descriptor, Required, parse_statement};
+use zipnet_flags::digits;
+use zipnet_flags::table::Values;
+use zipnet_link::config::descriptor::{Descriptor, Required, parse_statement};
+use zipnet_operator::descriptor::settings::{Audience, Floors, set_audience, set_floors, with_defaults};
+use zipnet_operator::descriptor::summary;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::parameters;
+use zipnet_operator::parameters::NodeDefaults;
 use zipnet_process::terminal;
 
 use super::adoption::adopt;
 use super::changes::Force;
 use super::client_settings::{Carried, Switch};
-use super::{Destination, Document, changes, client_settings, lock_folder_of, read, show};
-use crate::digits;
-use crate::error::{CliError, Outcome};
-
-use crate::tool::parameters;
-use crate::tool::parameters::NodeDefaults;
-use crate::tool::table::Values;
+use super::{Destination, Document, changes, client_settings, lock_folder_of, read};
+use crate::tool::system::host;
 
 /// The participant floor of a new descriptor.
 const FLOOR: u32 = 2;
@@ -71,43 +66,6 @@ pub(crate) struct Arguments {
     client_settings: Values<Carried>,
 }
 
-/// The flags that [`set_floors`] reads.
-#[derive(clap::Args)]
-pub(crate) struct Floors {
-    /// Clients publish only in rounds that guarantee this many participants [at first: 2]
-    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..=i64::from(CLIENTS_MAX)))]
-    pub(crate) min_participants: Option<u32>,
-    /// Minimum number of servers in a round [at first: the pinned ones]
-    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
-    min_servers: Option<u32>,
-    /// Number of operators that must not have resigned [at first: all]
-    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
-    min_operators: Option<u32>,
-}
-
-/// The flags that [`set_audience`] reads.
-#[derive(clap::Args)]
-pub(crate) struct Audience {
-    /// Serve rounds and history only to the members and readers on the nodes' lists.
-    #[arg(long)]
-    private: bool,
-    /// Let anybody read, and allow archives on web servers.
-    #[arg(long, conflicts_with = "private")]
-    public: bool,
-}
-
-/// Sets who may read, and returns whether a flag says so.
-pub(in crate::tool) fn set_audience(
-    descriptor: &mut Descriptor,
-    &Audience { private, public }: &Audience,
-) -> bool {
-    let is_chosen = private || public;
-    if is_chosen {
-        descriptor.is_private = private;
-    }
-    is_chosen
-}
-
 pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     let statements: Vec<_> =
         arguments.statement.iter().map(|path| read(path, parse_statement)).collect::<Result<_, _>>()?;
@@ -139,9 +97,9 @@ pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>)
     )?;
     let risks = match &old {
         Some(old) => [changes::risks(old, &descriptor), client_settings::risks(old, &descriptor)].concat(),
-        None => Vec::from_iter(show::unusable(&descriptor)),
+        None => Vec::from_iter(summary::unusable(&descriptor)),
     };
-    changes::accept(&risks, &arguments.force)?;
+    changes::accept(&host(), &risks, &arguments.force)?;
     destination.write(&text)?;
     match &old {
         Some(old) => {
@@ -149,9 +107,9 @@ pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>)
         }
         None => terminal::to_stderr(&format!(
             "floors: {}\nreaders: {}\nattestation: {}",
-            show::floors(&descriptor),
-            show::audience(&descriptor),
-            show::attestation(&descriptor)
+            summary::floors(&descriptor),
+            summary::audience(&descriptor),
+            summary::attestation(&descriptor)
         )),
     }
     for (variable, value) in descriptor.client_settings.iter() {
@@ -160,7 +118,7 @@ pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>)
             terminal::to_stderr(&format!("{variable}: {before} -> {value}"));
         }
     }
-    terminal::to_stderr(&show::announcement(&descriptor));
+    terminal::to_stderr(&summary::announcement(&descriptor));
 
     let warnings = [
         changes::stall(&descriptor).filter(|stall| !risks.contains(stall)),
@@ -168,41 +126,6 @@ pub(super) fn run(arguments: &Arguments, environment: &BTreeMap<String, String>)
     ];
     warnings.iter().flatten().for_each(|warning| terminal::to_stderr(&format!("warning: {warning}")));
     Ok(0)
-}
-
-/// A public descriptor in the default universe, without attestation or archives.
-pub(in crate::tool) fn with_defaults(
-    statements: Vec<Statement>,
-    params: RoundParams,
-    min_operators: Option<u32>,
-    min_participants: u32,
-) -> Result<Descriptor, CliError> {
-    let name = statements.first().map_or("", |statement| &statement.declares.instance);
-    let instance = Instance::new(name)?;
-    let universe = Variable::named(UNIVERSE).and_then(Variable::default).expect("the universe has a default");
-    Ok(Descriptor {
-        operators: Operators::new(instance, statements, min_operators, &Strict)?,
-        universe: universe.to_owned(),
-        params,
-        min_participants,
-        min_servers: None,
-        attestation: None,
-        is_private: false,
-        archives: Vec::new(),
-        client_settings: ClientSettings::default(),
-    })
-}
-
-/// Sets the floors that the flags name.
-pub(in crate::tool) fn set_floors(descriptor: &mut Descriptor, floors: &Floors) -> Result<(), CliError> {
-    descriptor.min_participants = floors.min_participants.unwrap_or(descriptor.min_participants);
-    descriptor.min_servers = floors.min_servers.or(descriptor.min_servers);
-    if let floor @ Some(_) = floors.min_operators {
-        let old = &descriptor.operators;
-        descriptor.operators =
-            Operators::new(old.instance().clone(), old.statements().cloned().collect(), floor, &Strict)?;
-    }
-    Ok(())
 }
 
 /// Sets the universe, the attestation and the archives, if the flags name them.

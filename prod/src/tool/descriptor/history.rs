@@ -8,16 +8,17 @@ use std::path::{Path, PathBuf};
 use zipnet::Position;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::{LogId, Round};
+use zipnet_flags::digits::round;
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_link::config::descriptor::{parse_history, parse_statement};
+use zipnet_operator::descriptor::statements::{Key, last_statement_path, read_key};
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 use zipnet_reader::layout::parse_log;
 
 use self::draft::HistoryDraft;
-use super::sign::{Key, last_statement_path, read_key};
 use super::{Document, read};
-use crate::digits::round;
-use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::tool::system::host;
 
 /// Sign a file that tells archive readers until which round to trust former servers; works offline.
 #[derive(clap::Args)]
@@ -54,7 +55,7 @@ pub(crate) struct Arguments {
 
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let key_path = &arguments.key;
-    let key = Key { identity: read_key(key_path)?, path: key_path.to_owned() };
+    let key = Key { identity: read_key(&host(), key_path)?, path: key_path.to_owned() };
     let replaced = arguments.previous.as_ref().map(|path| read_replaced(path, &key)).transpose()?;
     let until = until(arguments)?;
     let mut copies = Vec::new();

@@ -4,11 +4,12 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use zipnet_core::crypto::key::Identity;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::secret::{fresh_secret, identity};
 use zipnet_process::terminal;
 
-use crate::error::{CliError, Outcome};
 use crate::files;
-use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::system::host;
 
 /// Generate an operator's offline key, write it to a new file, and print its public key.
 #[derive(clap::Args)]
@@ -30,7 +31,7 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
 
 /// Writes a random secret to a new file that only its owner can read, and returns its identity.
 fn new_key(path: &Path) -> Result<Identity, CliError> {
-    let secret = fresh_secret();
+    let secret = fresh_secret(&host());
     files::create_secret(path, secret.as_bytes()).map_err(|reason| match reason.kind() {
         ErrorKind::AlreadyExists => {
             format!("{} exists, and a key is never overwritten", path.display()).into()

@@ -16,10 +16,15 @@ use zipnet_core::machine::Report;
 use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, SECRET_FILE};
+use zipnet_flags::ProxyFlag;
+use zipnet_flags::table::Values;
 use zipnet_link::config::descriptor::{Descriptor, address_hints, parse_statement};
 use zipnet_link::config::{Build, Config, ConfigError, ProxyChoice, content_key};
 use zipnet_link::control::{Distribution, Handle};
 use zipnet_link::event::Event;
+use zipnet_operator::descriptor::statements::Key;
+use zipnet_operator::descriptor::summary;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::{flags, terminal};
 use zipnet_transport::client::Embedded;
 use zipnet_transport::settings::read_named_files;
@@ -28,13 +33,9 @@ use self::guard::Guard;
 use self::history::HistoryUpdate;
 use self::term_end::SeenRecords;
 use super::adoption::{adopt, adopt_all};
-use super::sign::Key;
-use super::{changes, lock_folder_of, read, show};
-use crate::error::{CliError, Context as _, Outcome, bail};
+use super::{changes, lock_folder_of, read};
 use crate::files;
-
-use crate::tool::proxy::{self, ProxyFlag};
-use crate::tool::table::Values;
+use crate::tool::proxy;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
@@ -217,7 +218,7 @@ pub(crate) async fn publish(publication: &Publication<'_>) -> Result<(), CliErro
         let mut current = read(path, Descriptor::parse)?;
         adopt_all(&mut current.operators, &updated.operators)?;
         files::replace(path, current.text().as_bytes()).path_context("failed to write", path)?;
-        terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), show::announcement(&current)));
+        terminal::to_stderr(&format!("refreshed {}\n{}", path.display(), summary::announcement(&current)));
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `zipnet descriptor show`: prints a descriptor, a statement or a history. Other commands reuse its summaries.
+//! `zipnet descriptor show`: prints a descriptor, a statement or a history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -6,15 +6,13 @@ use std::path::PathBuf;
 use serde_json::{Value, json};
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::signatures::history::{History, Term};
-use zipnet_core::types::id::PeerId;
-use zipnet_link::config::descriptor::{
-    ClientSettings, Descriptor, Unreadable, history_text, parse_history, statement_text,
-};
+use zipnet_link::config::descriptor::{Descriptor, Unreadable, history_text, parse_history, statement_text};
+use zipnet_operator::descriptor::summary::{parameter_rows, row, sequences, unusable};
+use zipnet_operator::error::Outcome;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 
 use super::{Document, read};
-use crate::error::Outcome;
 
 /// Print a descriptor with its fingerprint, a statement or a history.
 #[derive(clap::Args)]
@@ -112,63 +110,6 @@ pub(super) fn term_rows(terms: &BTreeMap<u64, Term>) -> Vec<String> {
     rows
 }
 
-/// What operators announce over another channel. The fingerprint proves the settings, and the sequences prove
-/// freshness.
-pub(in crate::tool) fn announcement(descriptor: &Descriptor) -> String {
-    format!("fingerprint: {}\nsequences: {}", descriptor.fingerprint(), sequences(descriptor))
-}
-
-/// The sequence number of each statement, in the order of the operators' keys.
-pub(in crate::tool) fn sequences(descriptor: &Descriptor) -> String {
-    Vec::from_iter(descriptor.operators.sequences().values().map(u64::to_string)).join(".")
-}
-
-pub(in crate::tool) fn floors(descriptor: &Descriptor) -> String {
-    floors_with(descriptor, &fixed_floor(descriptor))
-}
-
-/// A descriptor does not say how many absences the servers allow, which can raise the participant floor.
-fn fixed_floor(descriptor: &Descriptor) -> String {
-    format!("{} or more", descriptor.min_participants)
-}
-
-fn floors_with(descriptor: &Descriptor, participants: &str) -> String {
-    let Descriptor { operators, min_servers, .. } = descriptor;
-    let servers =
-        min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
-    let (least, all) = (operators.min_operators(), operators.statements().len());
-    format!("{participants} participants, {servers}, {least} of {all} operators")
-}
-
-pub(super) const fn audience(descriptor: &Descriptor) -> &'static str {
-    if descriptor.is_private { "only listed ids (private)" } else { "anybody (public)" }
-}
-
-pub(super) const fn attestation(descriptor: &Descriptor) -> &'static str {
-    match descriptor.attestation {
-        None => "not required",
-        Some(required) if required.countersignatures => "required, with countersignatures",
-        Some(_) => "required",
-    }
-}
-
-/// Why clients cannot take part with a descriptor.
-pub(in crate::tool) fn unusable(descriptor: &Descriptor) -> Option<String> {
-    let operators = &descriptor.operators;
-    operators.is_suspended().then(|| {
-        format!(
-            "too many operators have resigned, so clients accept no round: {} still name servers, and the \
-             descriptor requires {}",
-            operators.active().count(),
-            operators.min_operators()
-        )
-    })
-}
-
-pub(in crate::tool) fn row(label: &str, value: &dyn std::fmt::Display) -> String {
-    format!("{label:<14}{value}")
-}
-
 fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
     let mut rows = vec![
         row("instance", &descriptor.operators.instance().name()),
@@ -180,47 +121,6 @@ fn descriptor_rows(descriptor: &Descriptor) -> Vec<String> {
         rows.push(String::new());
         rows.extend(statement_rows(statement));
     }
-    rows
-}
-
-/// What the fingerprint covers besides the instance and the operators.
-pub(in crate::tool) fn parameter_rows(descriptor: &Descriptor) -> Vec<String> {
-    rows_with(descriptor, &fixed_floor(descriptor))
-}
-
-/// Like [`parameter_rows`], for a caller that knows the participant floor of the servers.
-pub(in crate::tool) fn parameter_rows_with_floor(descriptor: &Descriptor, floor: u32) -> Vec<String> {
-    rows_with(descriptor, &floor.to_string())
-}
-
-fn rows_with(descriptor: &Descriptor, participants: &str) -> Vec<String> {
-    let Descriptor { universe, params, archives, .. } = descriptor;
-    let rounds = match params.code() {
-        None => {
-            let (count, size, tag) = (params.num_slots(), params.slot_bytes(), params.tag_len());
-            format!("{count} slots of {size} bytes, including a {tag}-byte tag")
-        }
-        Some(code) => {
-            format!(
-                "coded: {}-byte rows, messages of up to {} bytes",
-                code.row_bytes(),
-                code.max_message_bytes()
-            )
-        }
-    };
-    let mut rows = vec![
-        row("universe", universe),
-        row("rounds", &rounds),
-        row("floors", &floors_with(descriptor, participants)),
-        row("readers", &audience(descriptor)),
-        row("attestation", &attestation(descriptor)),
-    ];
-    rows.extend(descriptor.attestation.map(|required| row("release key", &PeerId(required.release_key))));
-    let settings = descriptor.client_settings.iter();
-    rows.extend(
-        settings.map(|(variable, value)| row(&ClientSettings::key(variable).replace('_', " "), &value)),
-    );
-    rows.extend(archives.iter().map(|archive| row("archive", &zipnet_transport::http::redacted(archive))));
     rows
 }
 

@@ -1,28 +1,27 @@
 //! `zipnet descriptor sign`: signs an operator's next statement with its offline key.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::value_parser;
 use zipnet::Position;
 use zipnet_core::checks::Strict;
-use zipnet_core::crypto::key::Identity;
 use zipnet_core::signatures::descriptor::{Declaration, Statement};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
 use zipnet_core::types::instance::Instance;
 use zipnet_input::{FILE_BYTES_MAX, text as read_text};
 use zipnet_link::config::PeerAddress;
 use zipnet_link::config::descriptor::{Descriptor, parse_statement, statement_text};
+use zipnet_operator::descriptor::statements::{changes, last_statement_path, read_key};
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::flags::{self, Peers};
 use zipnet_process::terminal;
 
 use super::adoption::adopt;
 use super::changes::{Force, accept, statement_risks};
 use super::{Destination, Document, read};
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
-use crate::tool::secret::identity;
+use crate::tool::system::host;
 
 /// Sign a statement that names an operator's servers; works offline.
 #[derive(clap::Args)]
@@ -66,21 +65,9 @@ pub(crate) struct Arguments {
     to: Option<PathBuf>,
 }
 
-/// An operator's offline key.
-pub(crate) struct Key {
-    pub(crate) identity: Identity,
-    /// Its file, beside which its last statement and its history are kept.
-    pub(crate) path: PathBuf,
-}
-
-/// Where the last statement that a key has signed is kept.
-pub(in crate::tool) fn last_statement_path(key: &Path) -> PathBuf {
-    key.with_added_extension("last")
-}
-
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let key_path = &arguments.key;
-    let key = read_key(key_path)?;
+    let key = read_key(&host(), key_path)?;
     let last_path = last_statement_path(key_path);
     let previous = previous(arguments, &last_path, key.peer())?;
     let statement = edit(previous.clone(), arguments)?.sign(&key);
@@ -93,7 +80,7 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
     {
         let mut operators = descriptor.operators.clone();
         adopt(&mut operators, &statement)?;
-        accept(&statement_risks(&descriptor, &descriptor.operators, &operators), &arguments.force)?;
+        accept(&host(), &statement_risks(&descriptor, &descriptor.operators, &operators), &arguments.force)?;
     }
     let text = statement_text(&statement);
     // The copy is written first, so that the sequence number of a signed statement is never reused.
@@ -113,14 +100,6 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
             .join("\n")
     ));
     Ok(0)
-}
-
-pub(in crate::tool) fn read_key(path: &Path) -> Result<Identity, CliError> {
-    let text = read_text(path, FILE_BYTES_MAX).path_context("failed to read", path)?;
-    identity(&text).ok_or_else(|| {
-        format!("{} is not an operator key, or is damaged: expected 64 hexadecimal digits", path.display())
-            .into()
-    })
 }
 
 /// The operator's newest known declaration, or an empty one with sequence number 0.
@@ -215,29 +194,4 @@ fn ended_log(given: &str) -> Result<(LogId, (Round, Digest)), CliError> {
         .with_context(|| format!("--ended-log {given} is neither a position nor a file that contains one"))?;
     let (log, round, digest) = position.parts();
     Ok((log, (round, digest)))
-}
-
-/// One line for each entry that is removed or added.
-pub(in crate::tool) fn changes(old: &Declaration, new: &Declaration) -> Vec<String> {
-    let (old, new) = (entries(old), entries(new));
-    let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>, sign: char| {
-        let differing = one.iter().filter(|(exact, _)| !other.contains_key(*exact));
-        differing.map(|(_, shown)| format!("{sign} {shown}")).collect::<Vec<_>>()
-    };
-    let lines = [only_in(&old, &new, '-'), only_in(&new, &old, '+')].concat();
-    if lines.is_empty() { vec!["only the sequence number has changed".to_owned()] } else { lines }
-}
-
-/// The entries of a declaration with full ids, each with its abbreviated form.
-fn entries(declares: &Declaration) -> BTreeMap<String, String> {
-    let entry = |kind: &str, id: &dyn Display, detail: &str| {
-        (format!("{kind} {id} {detail}"), format!("{kind} {:.10} {detail}", id.to_string()))
-    };
-    let address = |peer| declares.addresses.get(peer).map_or("", String::as_str);
-    let servers = declares.servers.iter().map(|server| entry("server", server, address(server)));
-    let hints = declares.addresses.iter().filter(|(peer, _)| !declares.servers.contains(peer));
-    let logs = declares.ended_logs.iter().map(|(log, (round, record))| {
-        entry("ended log", log, &format!("at {round}, record {}", record.short()))
-    });
-    servers.chain(hints.map(|(peer, address)| entry("hint", peer, address))).chain(logs).collect()
 }

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use zipnet_core::types::id::Digest;
 use zipnet_facts::{ExitCode, pasted};
 use zipnet_link::config::descriptor::{Descriptor, parse_statement};
-use zipnet_link::config::parse_peer;
+use zipnet_operator::descriptor::Fingerprint;
+use zipnet_operator::descriptor::summary::{announcement, unusable};
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::words::mismatch_advice;
 use zipnet_process::terminal;
 
 use super::adoption::adopt;
 use super::read;
-use super::show::{announcement, unusable};
-use crate::error::{CliError, Context as _, Outcome, bail};
-use crate::tool::words::mismatch_advice;
 
 const NOTHING_TO_COMPARE: &str = "anyone can make a valid descriptor. Ask an operator whom you trust for\n\
                                   its fingerprint, over another channel, and pass that with --fingerprint.\n\
@@ -44,21 +44,6 @@ type Sequences = Vec<u64>;
 fn sequences(text: &str) -> Result<Sequences, &'static str> {
     let numbers = pasted::plain(text).trim().split('.').map(str::parse).collect::<Result<_, _>>();
     numbers.map_err(|_| "expected the sequences that zipnet descriptor show prints, such as 3.1.2")
-}
-
-/// The flag `--fingerprint`.
-#[derive(clap::Args)]
-pub(crate) struct Fingerprint {
-    /// The expected fingerprint, from an operator whom you trust, over another channel.
-    #[arg(long = "fingerprint", value_name = "DIGITS", id = "fingerprint", value_parser = fingerprint)]
-    pub(crate) expected: Option<Digest>,
-}
-
-fn fingerprint(text: &str) -> Result<Digest, &'static str> {
-    let bytes = parse_peer(&pasted::digits(text));
-    bytes
-        .map(|bytes| Digest(bytes.0))
-        .ok_or("expected all 64 hexadecimal digits, and no quotes or punctuation")
 }
 
 /// Refuses the descriptor at this path if it lacks the fingerprint that [`Fingerprint`] gave.

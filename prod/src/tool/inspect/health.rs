@@ -4,13 +4,15 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
+use zipnet_operator::error::Outcome;
+use zipnet_operator::node::Target;
+use zipnet_operator::node::arguments::{NodeFlags, endpoint};
+use zipnet_operator::node::status::causes;
 use zipnet_process::flags::Output;
 use zipnet_process::terminal;
 
-use crate::error::Outcome;
-use crate::tool::node::arguments::{NodeFlags, endpoint};
-use crate::tool::node::status::causes;
-use crate::tool::node::{self, Target};
+use crate::tool::node;
+use crate::tool::system::host;
 
 /// Check one or more nodes, and exit with 0 if all are ready, and with 1 otherwise.
 #[derive(clap::Args)]
@@ -35,9 +37,10 @@ pub(crate) struct Arguments {
 /// # Errors
 /// If the flags name no node.
 pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
-    let mut targets = Vec::from_iter(arguments.endpoint.iter().cloned().map(Target::Endpoint));
+    let mut targets =
+        Vec::from_iter(arguments.endpoint.iter().map(|endpoint| Target::remote(&host(), endpoint)));
     if targets.is_empty() {
-        targets.push(Target::Folder(node::find(&arguments.node, environment).await?));
+        targets.push(node::local(&node::find(&arguments.node, environment).await?));
     }
     let answers = join_all(targets.iter().map(|target| target.page::<Value>("/status"))).await;
     let mut all_healthy = true;

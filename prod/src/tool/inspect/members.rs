@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use console::Term;
 use serde_json::Value;
 use zipnet_link::status::server_table;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::node::Target;
+use zipnet_operator::node::status::members_of;
 
 use super::watch::{self, Watch};
-use crate::error::{CliError, Outcome};
-use crate::tool::node::Target;
-use crate::tool::node::status::members_of;
 
 /// List the servers of the committee as this node sees them.
 #[derive(clap::Args)]

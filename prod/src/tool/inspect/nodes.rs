@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use zipnet_link::status::Nodes;
+use zipnet_operator::error::{CliError, Outcome, bail};
+use zipnet_operator::node::Target;
 
 use super::watch::{self, Watch};
-use crate::error::{CliError, Outcome, bail};
-use crate::tool::node::Target;
 
 /// List the servers and the aggregator with address, build, log index, lag and uptime; run this on a server or an
 /// aggregator.

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use zipnet::Round;
+use zipnet_flags::digits;
+use zipnet_operator::error::Outcome;
+use zipnet_operator::node::arguments::NodeFlags;
 use zipnet_process::{admin, terminal};
 
-use crate::digits;
-use crate::error::Outcome;
 use crate::tool::node;
-use crate::tool::node::arguments::NodeFlags;
 
 /// Export a recent round's record with its aggregate and partials, for auditors.
 #[derive(clap::Args)]

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use serde_json::Value;
+use zipnet_flags::digits;
+use zipnet_operator::error::{CliError, Outcome, bail};
+use zipnet_operator::node::arguments::Query;
+use zipnet_operator::node::status::{members_of, server};
 use zipnet_process::terminal;
 
-use crate::digits;
-use crate::error::{CliError, Outcome, bail};
 use crate::tool::node;
-use crate::tool::node::arguments::Query;
-use crate::tool::node::status::{members_of, server};
 
 /// Predict how stopping, removing or adding a server, or replacing its disk, would affect rounds and the
 /// committee's majority; run this on a server.

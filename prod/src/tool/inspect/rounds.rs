@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 use zipnet_link::status::aligned;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::node::Target;
+use zipnet_operator::node::arguments::Query;
 
 use super::watch::{self, Watch};
-use crate::error::{CliError, Outcome};
-use crate::tool::node::arguments::Query;
-use crate::tool::node::{self, Target};
+use crate::tool::node;
 
 mod legacy;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use zipnet_core::types::id::PeerId;
 use zipnet_link::status::Nodes;
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::node::Target;
 use zipnet_process::terminal;
 
 use super::watch::{self, Watch};
-use crate::error::{CliError, Outcome};
-use crate::tool::node::Target;
 
 /// Show the status of a node and, if rounds have stalled, the cause.
 #[derive(clap::Args)]

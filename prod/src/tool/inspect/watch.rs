@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 use std::time::Duration;
 
+use zipnet_operator::error::{CliError, Outcome};
+use zipnet_operator::node::arguments::Query;
+use zipnet_operator::node::status::POLL;
+use zipnet_operator::node::{NotFound, Target};
 use zipnet_process::{flags, terminal};
 
-use crate::error::{CliError, Outcome};
-use crate::tool::node::arguments::Query;
-use crate::tool::node::status::POLL;
-use crate::tool::node::{self, NotFound, Target};
-use crate::tool::signals;
+use crate::tool::{node, signals};
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 

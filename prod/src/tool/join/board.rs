@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 use zipnet::{Doubt, PeerId};
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::status::Standing;
+use zipnet_operator::descriptor::summary::sequences;
+use zipnet_operator::member_request;
 use zipnet_reader::Item;
 use zipnet_reader::conversation::{Conversation, Moment};
 
@@ -20,8 +22,6 @@ use self::outbox::Outbox;
 pub(super) use self::outbox::{Interruption, Refusal};
 pub(super) use self::wording::Phase;
 use super::period::Period;
-use crate::tool::deployment::rules::request::member_request;
-use crate::tool::descriptor::show::sequences;
 use crate::tool::invisible::displayed;
 
 /// For how many seconds a finished message is known as the member's own.

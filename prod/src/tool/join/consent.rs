@@ -5,12 +5,12 @@ use std::path::Path;
 use zipnet::Digest;
 use zipnet_facts::ExitCode;
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::descriptor::summary::unusable;
+use zipnet_operator::error::CliError;
 use zipnet_process::terminal;
 
 use super::{folder, say, upgrade};
-use crate::error::CliError;
 use crate::tool::descriptor::comparison::differences;
-use crate::tool::descriptor::show::unusable;
 use crate::tool::descriptor::verify::check_fingerprint;
 use crate::tool::memberships;
 

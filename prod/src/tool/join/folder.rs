@@ -7,15 +7,16 @@ use std::time::Duration;
 use zipnet::PeerId;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::secret_of_file;
+use zipnet_operator::error::{CliError, Context as _, bail};
+use zipnet_operator::secret::{fresh_secret, identity};
+use zipnet_operator::shell::word;
 use zipnet_process::terminal;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use super::upgrade;
-use crate::error::{CliError, Context as _, bail};
 use crate::tool::descriptor;
 use crate::tool::memberships::{CLIENT, REQUEST, SECRET, has_identity};
-use crate::tool::secret::{fresh_secret, identity};
-use crate::tool::shell::word;
+use crate::tool::system::host;
 
 /// The address of the page, with its token. It is valid only while the folder is locked.
 const PAGE: &str = "page-address";
@@ -68,7 +69,7 @@ impl MemberFolder {
             if old.fingerprint() == descriptor.fingerprint() {
                 // The old copy records the same consent, so a full disk need not stop the member.
                 if let Err(error) = self.write(descriptor::FILE, &descriptor.text()) {
-                    super::warn(&error.to_string());
+                    super::warn(&host(), &error.to_string());
                 }
                 return Ok(());
             }
@@ -81,7 +82,7 @@ impl MemberFolder {
     /// The member's secret and peer id. A secret is created only for a member that has never had one.
     pub(super) fn identity(&self) -> Result<(String, PeerId), CliError> {
         if !has_identity(self.path()) {
-            self.write(SECRET, &fresh_secret())?;
+            self.write(SECRET, &fresh_secret(&host()))?;
         }
         read_identity(self.path())
     }

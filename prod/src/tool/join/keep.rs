@@ -5,6 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use zipnet_facts::ExitCode;
+use zipnet_operator::error::{CliError, Context as _, bail};
+use zipnet_operator::words::DISCARDS;
 use zipnet_transport::system::wall_clock;
 
 use super::board::wording;
@@ -12,8 +14,8 @@ use super::folder::{self, MemberFolder};
 use super::period::Period;
 use super::upgrade::{self, upgrade};
 use super::{memory, say, warn};
-use crate::error::{CliError, Context as _, bail};
-use crate::tool::memberships::{self, DISCARDS};
+use crate::tool::memberships;
+use crate::tool::system::host;
 
 /// The period that a command is to store: that of its flag, or for a new membership the shortest of the others.
 ///
@@ -49,14 +51,15 @@ pub(super) fn at_start(path: &Path, given: Option<Duration>) -> Period {
     let period = known.unwrap_or_else(|| Period::assumed(path, today)).corrected(today);
 
     if let Some(notice) = wording::default_period(period, today) {
-        warn(&notice);
+        warn(&host(), &notice);
     } else if known.is_none() && period.length.is_zero() {
         warn(
+            &host(),
             "This folder has kept no messages, and still keeps none. To keep them for a week, pass --keep 7d once.",
         );
     }
     if let Err(error) = apply(path, period) {
-        warn(&format!("{error}. Repeat any --keep at the next start."));
+        warn(&host(), &format!("{error}. Repeat any --keep at the next start."));
     }
     period
 }

@@ -7,8 +7,7 @@ use std::path::Path;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use zipnet_facts::variable::PROXY;
-
-use crate::tool::shell::word;
+use zipnet_operator::shell::word;
 
 /// The options that the member has typed, apart from the folder.
 pub(super) struct Options {

@@ -17,11 +17,11 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{delete, get, post};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot};
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_process::observation;
 use zipnet_transport::system::{random, wall_clock};
 
 use super::board::{Refusal, SharedBoard};
-use crate::error::{CliError, Context as _};
 
 const PROOF: &str = "zipnet-proof";
 /// A refusal names the earlier copy of a text in this header, and the page repeats it if the member consents.

@@ -6,14 +6,16 @@ use std::path::Path;
 
 use clap::Arg;
 use zipnet_facts::variable::PROXY;
+use zipnet_flags::ProxyFlag;
+use zipnet_flags::table::{Table, Values};
 use zipnet_link::config::ProxyChoice;
+use zipnet_operator::error::{CliError, Context as _, bail};
+use zipnet_operator::words::DISCARDS;
 
 use super::folder::MemberFolder;
 use super::{say, warn};
-use crate::error::{CliError, Context as _, bail};
-use crate::tool::memberships::{self, DISCARDS};
-use crate::tool::proxy::{self, ProxyFlag};
-use crate::tool::table::{Table, Values};
+use crate::tool::system::host;
+use crate::tool::{memberships, proxy};
 
 /// This file says how the running program connects, which may no longer be the account's choice.
 const IN_USE: &str = "proxy-in-use";
@@ -63,7 +65,7 @@ impl MemberProxy {
     /// Without a flag, a failure is only a warning: a member who leaves can be identified, so a full disk must not stop it.
     pub(super) fn store(&self, folder: &Path) -> Result<(), CliError> {
         match proxy::store(&self.choice, folder).context("failed to store the choice of a proxy") {
-            Err(error) if !self.has_flag => warn(&error.to_string()),
+            Err(error) if !self.has_flag => warn(&host(), &error.to_string()),
             stored => stored?,
         }
         Ok(())
@@ -72,7 +74,7 @@ impl MemberProxy {
     /// Notes the choice for [`Self::check_running`].
     pub(super) fn begin_use(&self, folder: &MemberFolder) {
         if let Err(reason) = zipnet_transport::proxy::write(&folder.path().join(IN_USE), &self.choice) {
-            warn(&format!("failed to write {reason}"));
+            warn(&host(), &format!("failed to write {reason}"));
         }
     }
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::error::CliError;
 
 use super::folder;
-use crate::error::CliError;
 use crate::tool::memberships;
 
 /// A membership, as a reader uses it.

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 
 use zipnet_facts::ExitCode;
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::error::CliError;
+use zipnet_operator::shell::word;
 
 use super::folder::is_request;
 use super::options::{Options, reminder};
-use crate::error::CliError;
 use crate::tool::descriptor;
 use crate::tool::memberships::{self, KnownMembership};
-use crate::tool::shell::word;
 
 const WITH_DESCRIPTOR: &str = "zipnet join descriptor.json --fingerprint DIGITS";
 

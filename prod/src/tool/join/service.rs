@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 use zipnet::PeerId;
 use zipnet_facts::variable::PROXY;
+use zipnet_operator::error::{CliError, Context as _, bail};
 use zipnet_transport::http;
 use zipnet_transport::proxy::{self, ALL_PROXY};
 
-use crate::error::{CliError, Context as _, bail};
 use crate::files;
 
 const NO_SYSTEMD: &str = "it needs systemd, and this system has no systemctl";

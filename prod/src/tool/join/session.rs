@@ -9,13 +9,13 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::mpsc;
 use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Publisher, Reader, Receipt, SendError, Status, Warning};
+use zipnet_operator::error::CliError;
 use zipnet_process::terminal;
 use zipnet_transport::system::wall_clock;
 
 use super::board::{Board, Interruption, Membership, Refusal, SharedBoard};
 use super::memory::{Memory, now};
 use super::page::{Action, Page};
-use crate::error::CliError;
 
 /// How often the client's status is copied to the board, and new messages are saved. Polls of the page never reach the client.
 const STATUS_PERIOD: Duration = Duration::from_millis(500);

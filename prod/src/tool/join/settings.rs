@@ -8,15 +8,15 @@ use zipnet::Config;
 use zipnet_core::types::id::Role;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{DESCRIPTOR, Holds, LISTEN, Origin, SECRET, STATE_DIR};
+use zipnet_flags::table::{Table, Values};
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_link::config::{ProxyChoice, content_key};
+use zipnet_operator::descriptor::client_settings::flag;
+use zipnet_operator::error::CliError;
 use zipnet_process::flags;
 
 use super::folder::MemberFolder;
-use crate::error::CliError;
 use crate::tool::descriptor::FILE;
-use crate::tool::descriptor::client_settings::flag;
-use crate::tool::table::{Table, Values};
 
 /// The values that the member has chosen.
 pub(super) struct Settings(Vec<(&'static Variable, String)>);

@@ -10,13 +10,14 @@ use std::time::Duration;
 use zipnet::PeerId;
 use zipnet_facts::duration::parse_lenient;
 use zipnet_facts::formats::MEMBER_FOLDER;
+use zipnet_operator::error::{CliError, Context as _};
+use zipnet_operator::folder_version;
 
 use super::folder::{self, MemberFolder};
 use super::period::Period;
 use super::service;
-use crate::error::{CliError, Context as _};
 use crate::files;
-use crate::tool::folder_version;
+use crate::tool::system::host;
 
 /// In version 1, this file is empty while the member has not given the fingerprint.
 const CONFIRMED: &str = "confirmed-fingerprint";
@@ -28,7 +29,7 @@ pub(super) fn is_unconfirmed(folder: &Path) -> bool {
 
 /// Whether the folder has an earlier version. Fails for a later one.
 pub(super) fn is_due(folder: &Path) -> Result<bool, CliError> {
-    folder_version::is_outdated(MEMBER_FOLDER, folder)
+    folder_version::is_outdated(&host(), MEMBER_FOLDER, folder)
 }
 
 /// The version is written last, so an interrupted upgrade is repeated.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use zipnet_operator::error::{CliError, Context as _, bail};
+use zipnet_operator::shell::word;
 use zipnet_process::terminal;
 use zipnet_transport::addresses::instance_folder;
 
 use super::state_roots::StateRoots;
 use super::{FOLDER, REQUEST, has_identity, path_list};
-use crate::error::{CliError, Context as _, bail};
-use crate::tool::shell::word;
 
 /// This file, beside the default folder, lists the user's other member folders of the instance, one per line.
 pub(super) const LIST: &str = "member-folders";

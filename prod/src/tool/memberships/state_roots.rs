@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use zipnet_operator::words::warn;
 use zipnet_transport::addresses::instance_folder;
 
 use super::path_list;
-use crate::tool::words::warn;
+use crate::tool::system::host;
 
 /// This file, beside the root in the home folder, lists the other roots that have had a member.
 const LIST: &str = "zipnet-state-roots";
@@ -41,10 +42,13 @@ impl StateRoots {
             return;
         }
         if let Err(reason) = path_list::append(&list, current) {
-            warn(&format!(
-                "failed to write {}: {reason}. Always run zipnet join with this XDG_STATE_HOME.",
-                list.display()
-            ));
+            warn(
+                &host(),
+                &format!(
+                    "failed to write {}: {reason}. Always run zipnet join with this XDG_STATE_HOME.",
+                    list.display()
+                ),
+            );
         }
     }
 

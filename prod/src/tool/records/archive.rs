@@ -12,16 +12,16 @@ use tokio::task::block_in_place;
 use tokio::time::MissedTickBehavior;
 use zipnet::{Config, Doubt, Reader};
 use zipnet_core::archive::Entry;
+use zipnet_facts::url::redacted;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::observation::archive::{self as monitoring, Counters};
 use zipnet_process::observation::{listen, serve};
 use zipnet_process::{flags, terminal};
 use zipnet_reader::layout::QUEUE;
 use zipnet_reader::{Catalog, Delivered, Queue, Retention, Writer};
 use zipnet_transport::archive::Folder;
-use zipnet_transport::http::redacted;
 
 use super::reader::{self, ReaderFlags};
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
 
 mod inspect;

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 use zipnet::{Contradiction, Digest, LogId, PeerId, RecordSignature, Round, Tree};
 use zipnet_core::crypto::key::Signature;
 use zipnet_facts::pasted;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 
 /// The value of the field `format`.

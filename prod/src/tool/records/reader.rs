@@ -16,16 +16,15 @@ use zipnet_facts::variable::{
     MIN_SERVERS, NUM_SLOTS, RELEASE_KEY, ROW_BYTES, SECRET, SECRET_FILE, SERVERS, SLOT_BYTES, STATE_DIR,
     TAG_LEN, TCP, UNIVERSE,
 };
+use zipnet_flags::table::{Table, Values};
+use zipnet_flags::{ProxyFlag, digits};
 use zipnet_link::config::content_key;
 use zipnet_link::config::descriptor::Descriptor;
+use zipnet_operator::error::{CliError, Outcome};
 use zipnet_process::{flags, terminal};
 use zipnet_reader::Positions;
 use zipnet_transport::addresses::instance_folder;
 
-use crate::digits;
-use crate::error::{CliError, Outcome};
-use crate::tool::proxy::ProxyFlag;
-use crate::tool::table::{Table, Values};
 use crate::tool::{join, node, proxy};
 
 /// Variables that have a flag here. The rest of the environment belongs to the nodes of this machine. Only a private

@@ -6,12 +6,12 @@ use zipnet::{Broadcast, InclusionProof, PeerId};
 use zipnet_core::signatures::checkpoint::verifier_key;
 use zipnet_core::types::instance::Instance;
 use zipnet_facts::pasted;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::flags::{self, Peers};
 use zipnet_process::terminal;
 use zipnet_reports_format::input;
 
 use super::message;
-use crate::error::{CliError, Context as _, Outcome};
 use crate::tool::descriptor;
 
 /// Check receipts, which prove that a message was broadcast.

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 use clap::value_parser;
 use zipnet::{Broadcast, Decoding, Digest, Doubt, Reader, Refused, Round};
 use zipnet_facts::variable::DESCRIPTOR;
+use zipnet_operator::error::{CANNOT_TELL, CliError, Context as _, Outcome, bail};
 use zipnet_process::{flags, terminal};
 
 use self::bookmark::Bookmark;
@@ -15,7 +16,6 @@ use self::filter::Filter;
 use self::style::{Style, gap};
 use super::reader::ReaderFlags;
 use super::{evidence, message, reader, receipt};
-use crate::error::{CANNOT_TELL, CliError, Context as _, Outcome, bail};
 use crate::tool::signals;
 
 mod bookmark;
@@ -360,7 +360,7 @@ mod tests {
     use super::reader::{config, variables};
     use super::style::{record, remarks};
     use super::*;
-    use crate::digits::round;
+    use zipnet_flags::digits::round;
 
     /// Only the library can make a broadcast, so the tests edit a stored one that has a message.
     static STORED: LazyLock<Broadcast> = LazyLock::new(|| {

@@ -5,15 +5,15 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use zipnet_link::state_files::remembered;
+use zipnet_operator::error::{Context as _, Outcome};
+use zipnet_operator::node::arguments::NodeFlags;
 use zipnet_process::terminal;
 use zipnet_transport::folder::{OWN, PORT};
 use zipnet_world::disk::Content;
 
 use super::backup_file::{Backup, FORMAT};
-use crate::error::{Context as _, Outcome};
 use crate::files;
 use crate::tool::node;
-use crate::tool::node::arguments::NodeFlags;
 
 /// Back up a node's own address and those of its peers, but not its secrets, log or vote.
 #[derive(clap::Args)]

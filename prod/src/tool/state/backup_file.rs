@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 use zipnet_link::config::parse_peer_address;
+use zipnet_operator::error::{CliError, Context as _, bail};
 
-use crate::error::{CliError, Context as _, bail};
 use crate::files;
 
 /// The version of the format.

@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use zipnet_link::state_files::remembered;
+use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::terminal;
 use zipnet_transport::folder::{OWN, PORT};
 use zipnet_world::disk::Folder;
 
 use super::backup_file::read;
-use crate::error::{Context as _, Outcome};
 
 /// Create a state folder from a backup, for a node that restarts on a new disk.
 #[derive(clap::Args)]

@@ -2,11 +2,10 @@
 
 use std::path::{Path, PathBuf};
 
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 use zipnet_transport::archive::HISTORY;
 use zipnet_world::disk::{Content, Folder};
-
-use crate::error::{CliError, Context as _, Outcome, bail};
 
 /// Delete the files that a stopped node wrote in its state folder; needs --yes.
 #[derive(clap::Args)]

@@ -17,15 +17,16 @@ use clap::builder::RangedU64ValueParser;
 use serde::Serialize;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::wire::SERVERS_MAX;
+use zipnet_flags::table::Values;
+use zipnet_operator::error::{CliError, Outcome, bail};
+use zipnet_operator::parameters;
+use zipnet_operator::parameters::NodeDefaults;
 use zipnet_process::flags::Output;
 use zipnet_process::{lines, terminal};
 
 use self::ledger::MESSAGE;
 use super::processes::Binaries;
-use crate::error::{CliError, Outcome, bail};
-use crate::tool::parameters::NodeDefaults;
-use crate::tool::table::Values;
-use crate::tool::{parameters, signals};
+use crate::tool::signals;
 
 mod activity;
 mod cost;

@@ -13,21 +13,24 @@ use zipnet_core::signatures::descriptor::{Declaration, ENTRIES_MAX};
 use zipnet_facts::deployment::{self, MESSAGES_PER_DAY};
 use zipnet_facts::duration::canonical;
 use zipnet_facts::variable::{ROUND_PERIOD, SEND_DELAY};
+use zipnet_flags::table::Values;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_operator::descriptor::settings::with_defaults;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::parameters;
+use zipnet_operator::parameters::DeploymentDefaults;
+use zipnet_operator::secret::{fresh_secret, identity};
+use zipnet_operator::shell::quoted;
 use zipnet_process::{flags, terminal};
 
 use self::demo::Demo;
 use super::processes::{Binaries, Network, Node};
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 use crate::tool::join::page::Page;
 use crate::tool::join::{self, Membership};
-use crate::tool::parameters::DeploymentDefaults;
 use crate::tool::records::tail::style::Style;
-use crate::tool::secret::{fresh_secret, identity};
-use crate::tool::shell::quoted;
-use crate::tool::table::Values;
-use crate::tool::{descriptor, parameters, signals};
+use crate::tool::system::host;
+use crate::tool::{descriptor, signals};
 
 mod demo;
 
@@ -174,10 +177,10 @@ async fn start(
     (params, settings): (RoundParams, ClientSettings),
 ) -> Result<PathBuf, CliError> {
     let names = |role: &'static str, count| (1..=count).map(move |number| (role, format!("{role}-{number}")));
-    let key = identity(&fresh_secret()).expect("a fresh secret has 64 hexadecimal digits");
+    let key = identity(&fresh_secret(&host())).expect("a fresh secret has 64 hexadecimal digits");
     let write = |path: &Path, declaration: &Declaration| {
         let floor = if clients > 1 { 2 } else { 1 };
-        let bare = descriptor::with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?;
+        let bare = with_defaults(vec![declaration.clone().sign(&key)], params, None, floor)?;
         let text = Descriptor { client_settings: settings.clone(), ..bare }.text();
         files::replace(path, text.as_bytes()).path_context("failed to write", path)?;
         Ok::<_, CliError>(("ZIPNET_DESCRIPTOR", path.display().to_string()))

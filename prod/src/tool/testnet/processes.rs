@@ -14,11 +14,12 @@ use tokio::sync::mpsc;
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::TEST_SWITCH;
 use zipnet_facts::{Account, Fact};
+use zipnet_operator::error::{CliError, Context as _, bail};
+use zipnet_operator::secret::{fresh_secret, identity};
 use zipnet_process::core_dumps::DUMPABLE;
 use zipnet_process::{admin, terminal};
 
-use crate::error::{CliError, Context as _, bail};
-use crate::tool::secret::{fresh_secret, identity};
+use crate::tool::system::host;
 
 /// How long a node may take to log its address.
 const START: Duration = Duration::from_secs(20);
@@ -122,7 +123,7 @@ impl Network {
             scratch,
             _temporary: temporary,
             instance,
-            committee_secret: fresh_secret().trim().to_owned(),
+            committee_secret: fresh_secret(&host()).trim().to_owned(),
             servers: Vec::new(),
             aggregator: Vec::new(),
             clients: Vec::new(),
@@ -146,7 +147,7 @@ impl Network {
 
     /// The secret of a node, which need not have started yet.
     pub(super) fn secret(&mut self, name: &str) -> &str {
-        self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret().trim().to_owned())
+        self.secrets.entry(name.to_owned()).or_insert_with(|| fresh_secret(&host()).trim().to_owned())
     }
 
     /// The peer id of a node, which need not have started yet.

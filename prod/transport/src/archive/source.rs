@@ -7,11 +7,12 @@ use std::{fmt, fs, io};
 use zipnet_core::archive::{File, Index};
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::LogId;
+use zipnet_facts::url::redacted;
 use zipnet_link::config::ProxyChoice;
 use zipnet_reader::layout::{FileSize, INDEX, PARTIAL, SEALED, file_name, parse_index};
 use zipnet_reader::{FetchError, Limits};
 
-use crate::http::{Client, answer, read_limited, redacted, retry_after};
+use crate::http::{Client, answer, read_limited, retry_after};
 
 /// How long a server may send nothing.
 const SILENCE: Duration = Duration::from_secs(30);

@@ -3,8 +3,7 @@
 use fluent_uri::UriRef;
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
 use ureq::http::Uri;
-
-use super::split_user;
+use zipnet_facts::url::split_user;
 
 /// What servers leave unescaped, although no URL may contain it.
 const ILLEGAL: &AsciiSet = &CONTROLS

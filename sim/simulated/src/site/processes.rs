@@ -9,6 +9,7 @@ use openraft_rt::AsyncRuntime;
 use zipnet_core::machine::RequestId;
 use zipnet_core::server::MaxAbsent;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::admin::orders::DEAD_AFTER;
 use zipnet_link::config::ClientList;
 use zipnet_link::connection::transport::Address;
 use zipnet_properties::access::Access;
@@ -31,9 +32,6 @@ use crate::migration;
 
 /// How long the tool waits for a server.
 const TOOL_WAIT: Duration = Duration::from_secs(60);
-
-/// The time after which all links to a crashed server have timed out, as for a real one.
-const DEAD_AFTER: Duration = Duration::from_secs(14);
 
 impl Processes for Machines {
     fn is_up(&self, node: NodeId) -> bool {

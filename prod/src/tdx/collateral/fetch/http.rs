@@ -5,11 +5,11 @@ use std::time::Duration;
 use std::{io, thread};
 
 use ureq::http::{HeaderMap, StatusCode, Uri};
+use zipnet_operator::error::{CliError, bail};
 use zipnet_process::terminal;
 use zipnet_tdx::collateral::COLLATERAL_BYTES_MAX;
 use zipnet_transport::http::{self, retry_after};
 
-use crate::error::{CliError, bail};
 use crate::tdx::input::read;
 
 /// How often a request is sent to a service that is busy or failing.

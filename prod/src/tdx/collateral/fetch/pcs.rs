@@ -3,11 +3,11 @@
 use percent_encoding::percent_decode_str;
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Value, json};
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_tdx::collateral::PckCa;
 use zipnet_tdx::measurement::Fmspc;
 
 use super::http::{Client, Response, header};
-use crate::error::{CliError, Context as _};
 
 /// Intel's PCS.
 pub(super) const INTEL: &str = "https://api.trustedservices.intel.com";

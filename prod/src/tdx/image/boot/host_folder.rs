@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use zipnet_channel::host::Guest;
 use zipnet_channel::{COLLATERAL, FILE_BYTES_MAX, MANIFEST, is_reloaded};
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_process::terminal;
 
-use crate::error::{CliError, Context as _};
 use crate::tdx::input::read;
 
 const SECRETS: [&str; 2] = ["zipnet-secret", "zipnet-committee-secret"];

@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use zipnet_channel::host::Guest;
 use zipnet_core::types::id::PeerId;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::{admin, audit_log, terminal};
 
 use super::Signals;
 use super::host_folder::HostFolder;
-use crate::error::{CliError, Context as _, Outcome};
 use crate::files;
 
 /// How often the host folder and the guest's audit logs are checked.

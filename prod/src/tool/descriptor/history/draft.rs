@@ -10,12 +10,12 @@ use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_link::config::descriptor::{HISTORY_BYTES_MAX, history_text, parse_history};
+use zipnet_operator::descriptor::statements::Key;
+use zipnet_operator::error::{CliError, Context as _, bail};
 use zipnet_process::terminal;
 use zipnet_reader::layout::{HISTORIES, history_name};
 
-use crate::error::{CliError, Context as _, bail};
 use crate::files;
-use crate::tool::descriptor::sign::Key;
 use crate::tool::descriptor::{read, show};
 
 /// The terms that are about to be signed. No other command changes the folder's histories while this exists.

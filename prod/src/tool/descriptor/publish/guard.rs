@@ -11,13 +11,13 @@ use zipnet_core::wire::message::Record;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
 use zipnet_link::control::Handle;
+use zipnet_operator::descriptor::adoption::adopt;
+use zipnet_operator::descriptor::changes::statement_risks;
+use zipnet_operator::error::{CliError, bail};
 use zipnet_process::terminal;
 use zipnet_transport::network::QuicLink;
 
 use super::POLL;
-use crate::error::{CliError, bail};
-use crate::tool::descriptor::adoption::adopt;
-use crate::tool::descriptor::changes::statement_risks;
 
 /// How long a linked reader may take to show the nodes' records.
 pub(super) const RECORDS: Duration = Duration::from_secs(4);

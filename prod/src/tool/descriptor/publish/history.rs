@@ -12,6 +12,10 @@ use zipnet_core::signatures::history::History;
 use zipnet_core::types::id::{LogId, PeerId, Round};
 use zipnet_link::config::descriptor::{history_text, statement_text};
 use zipnet_link::control::Handle;
+use zipnet_operator::descriptor::statements::Key;
+use zipnet_operator::error::{CliError, Context as _};
+use zipnet_operator::shell::word;
+use zipnet_operator::words::{fill, warn};
 use zipnet_process::terminal;
 use zipnet_reader::layout::history_name;
 
@@ -19,12 +23,9 @@ use super::Publication;
 use super::guard::RECORDS;
 use super::served_history::{self, ServedHistory, includes};
 use super::term_end::SeenRecords;
-use crate::error::{CliError, Context as _};
 use crate::files;
 use crate::tool::descriptor::history::draft::{HistoryDraft, read_if_present};
-use crate::tool::descriptor::sign::Key;
-use crate::tool::shell::word;
-use crate::tool::words::{fill, warn};
+use crate::tool::system::host;
 
 /// What the publication of one statement does to its operator's history.
 pub(super) struct HistoryUpdate<'a> {
@@ -101,7 +102,10 @@ impl<'a> HistoryUpdate<'a> {
         };
         // The statement is in force, so the rest of the change must go on.
         if let Err(reason) = result {
-            warn(&format!("your history is incomplete: {reason}. Sign it with zipnet descriptor history"));
+            warn(
+                &host(),
+                &format!("your history is incomplete: {reason}. Sign it with zipnet descriptor history"),
+            );
         }
     }
 
@@ -180,6 +184,7 @@ impl<'a> HistoryUpdate<'a> {
             ServedHistory::Found(served) if !includes(&local, served) => {
                 let command = self.signing_command()?;
                 warn(
+                    &host(),
                     "your history was not sent, because it lacks terms of the aggregator's copy. Run this with your key \
                      file as KEY, and then zipnet descriptor publish with your statement:",
                 );
@@ -192,6 +197,7 @@ impl<'a> HistoryUpdate<'a> {
             terminal::to_stderr("the aggregator has your history");
         } else {
             warn(
+                &host(),
                 "the aggregator has not stored your history. Give the file to its operator, for the folder \
                  history/history of its state, or repeat zipnet descriptor publish",
             );
@@ -224,11 +230,14 @@ impl<'a> HistoryUpdate<'a> {
                              status on that server shows it)";
         }
 
-        warn(&format!(
-            "your history is not signed, because {cause}. Members who are away now will not see the messages from \
+        warn(
+            &host(),
+            &format!(
+                "your history is not signed, because {cause}. Members who are away now will not see the messages from \
              before the new server. Run this with {placeholders}, and then zipnet descriptor publish with the new \
              statement:"
-        ));
+            ),
+        );
         let ends = String::from_iter(ends.iter().map(|end| format!(" --until \\\n  {end}")));
         terminal::to_stderr(&format!("{command} \\\n  --previous {previous}{ends}"));
         Ok(())

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use zipnet_core::layout::slot::{SlotContent, read_slots, trimmed};
 use zipnet_core::legacy::StoredRecord;
 use zipnet_link::config::Build;
+use zipnet_operator::error::Outcome;
 use zipnet_process::terminal;
 use zipnet_world::migration;
 
-use crate::error::Outcome;
 use crate::tool::records::message::{json_line, shown, slot};
 
 /// Prints the records. The server need not run.

@@ -3,10 +3,10 @@
 use zipnet::{Outcome, Round};
 use zipnet_link::connection::frame::Shortage;
 use zipnet_link::status::Standing;
+use zipnet_operator::words::DISCARDS;
 
 use super::Interruption;
 use crate::tool::join::period::Period;
-use crate::tool::memberships::DISCARDS;
 
 /// What the page says about the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

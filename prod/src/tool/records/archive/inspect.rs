@@ -8,12 +8,11 @@ use zipnet::{Config, Position, Reader};
 use zipnet_core::archive::Index;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_link::host::lock;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_process::terminal;
 use zipnet_reader::layout::{INDEX, parse_index};
 use zipnet_reader::{Catalog, Limits, Summary, Verification};
 use zipnet_transport::archive::{Folder, Source};
-
-use crate::error::{CliError, Context as _, Outcome, bail};
 
 /// `params` are those of the logs that do not state theirs.
 fn catalog(folder: &Path, params: RoundParams) -> Result<Catalog, CliError> {

@@ -6,12 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use zipnet_operator::error::{CliError, Context as _};
 use zipnet_process::terminal;
 use zipnet_reader::{Position, Positions};
 use zipnet_transport::file_lock::FileLock;
 
 use super::consumer::Consumer;
-use crate::error::{CliError, Context as _};
 use crate::files;
 
 /// How often a pipe or socket is checked while it holds a round.

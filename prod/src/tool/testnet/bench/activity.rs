@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use zipnet_reports_format::run::idle::Meter;
 
 use super::usage::{self, COUNTERS};
-use crate::tool::node::page;
+use crate::tool::node;
 use crate::tool::testnet::processes::Node;
 
 /// By process name and counter.
@@ -36,7 +36,7 @@ impl Source {
                     let counters = node.process().into_iter().flat_map(usage::counters);
                     counters.map(|(counter, count)| (counter.to_owned(), count)).collect()
                 }
-                Self::Nodes => page(&node.folder, "/counts").await.unwrap_or_default(),
+                Self::Nodes => node::local(&node.folder).page("/counts").await.unwrap_or_default(),
             };
             counts.extend(counters.into_iter().map(|(counter, count)| ((node.name.clone(), counter), count)));
         }

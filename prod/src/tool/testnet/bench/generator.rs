@@ -15,13 +15,13 @@ use zipnet_link::config::{Config, Part};
 use zipnet_link::connection::limits::STRANGERS_MAX;
 use zipnet_link::control::{Fate, Handle, control};
 use zipnet_link::event::Event;
+use zipnet_operator::error::CliError;
 use zipnet_transport::system;
 
 use super::host::{self, BenchHost};
 use super::ledger::{Ledger, MESSAGE};
 use super::usage::allow_sockets;
 use super::workers::Workers;
-use crate::error::CliError;
 
 /// The most clients that connect at once. With more pending handshakes, a node answers with a QUIC retry.
 pub(super) const CONNECTING_MAX: usize = 48;

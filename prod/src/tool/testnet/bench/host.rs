@@ -13,6 +13,7 @@ use zipnet_link::config::{Build, Config};
 use zipnet_link::connection::transport::{Address, Link, LinkError};
 use zipnet_link::event::Event;
 use zipnet_link::host::{Host, lock};
+use zipnet_operator::error::CliError;
 use zipnet_properties::remembered::Remembering;
 use zipnet_transport::folder::StateFolder;
 use zipnet_transport::network::{Limits, QuicConnection, QuicLink};
@@ -20,7 +21,6 @@ use zipnet_transport::runtime::Runtime;
 use zipnet_transport::system;
 
 use super::workers::bind_client;
-use crate::error::CliError;
 
 pub(super) fn config(role: Role, variables: &BTreeMap<String, String>) -> Result<Config, CliError> {
     let mut variables = variables.clone();

@@ -9,6 +9,7 @@ use zipnet_core::types::id::Role;
 use zipnet_facts::variable::{BOOTSTRAP, INSTANCE, KEY_LIFETIME, RELAY_OF, RELAYS, SECRET};
 use zipnet_link::config::parameter_settings;
 use zipnet_link::config::tuning::ROUND_DEADLINE;
+use zipnet_operator::error::CliError;
 use zipnet_process::terminal;
 use zipnet_reports_format::words::counted_len;
 
@@ -17,8 +18,7 @@ use super::generator::Generator;
 use super::rounds::{Rounds, Step};
 use super::synthetic::SyntheticRelay;
 use super::{Shape, host};
-use crate::error::CliError;
-use crate::tool::node::page;
+use crate::tool::node;
 use crate::tool::testnet::processes::{Binaries, Network, Node};
 
 /// The longest wait in [`Instance::poll`].
@@ -216,7 +216,7 @@ impl Instance {
 
     /// The status page of the first server.
     async fn status(&self) -> Result<Value, CliError> {
-        page(&self.nodes[0].folder, "/status").await
+        node::local(&self.nodes[0].folder).page("/status").await
     }
 
     /// Waits until the outcome of every message is known, or the patience is used up.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use clap::value_parser;
 use serde::Serialize;
 use tokio::time::MissedTickBehavior;
+use zipnet_operator::error::{CliError, Outcome};
 use zipnet_process::{flags, terminal};
 use zipnet_transport::system::random;
 
@@ -15,7 +16,6 @@ use super::instance::Instance;
 use super::ledger::{Ledger, MESSAGE, outcomes_text};
 use super::rounds::Rounds;
 use super::{Common, Interrupt, Shape, count, report, unless_interrupted};
-use crate::error::{CliError, Outcome};
 
 /// How often memory and open files are sampled.
 const SAMPLE: Duration = Duration::from_secs(2);

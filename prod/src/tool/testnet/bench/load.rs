@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use clap::value_parser;
 use tokio::time::sleep;
 use zipnet_facts::duration::canonical;
+use zipnet_operator::error::{CliError, Outcome};
 use zipnet_process::{flags, terminal};
 use zipnet_reports_format::run::idle::MARGIN;
 use zipnet_reports_format::words::counted_len;
@@ -23,7 +24,6 @@ use super::rounds::Step;
 use super::synthetic::{LIMITS, SyntheticRelay};
 use super::usage::{allow_sockets, cpu_time, resident_kib};
 use super::{Common, Interrupt, Shape, count, reference, report, unless_interrupted};
-use crate::error::{CliError, Outcome};
 use crate::tool::testnet::processes::Node;
 
 /// The most rounds in which the nodes' own counters are read, before the timed ones.

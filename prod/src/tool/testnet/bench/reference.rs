@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use zipnet_core::crypto::key::{Identity, NodeSecret};
 use zipnet_core::layout::fold::Fold;
 use zipnet_core::layout::params::VECTOR_BYTES_MAX;
+use zipnet_operator::error::{CliError, Context as _, Outcome};
 use zipnet_process::terminal;
 use zipnet_transport::network::{bind_socket, tls};
 use zipnet_transport::system::random;
@@ -27,7 +28,6 @@ use super::Shape;
 use super::generator::CONNECTING_MAX;
 use super::usage::{cpu_time, resident_kib};
 use super::workers::{Workers, bind_client};
-use crate::error::{CliError, Context as _, Outcome};
 
 /// The hidden subcommand that runs the server.
 pub(super) const COMMAND: &str = "bare-quinn";

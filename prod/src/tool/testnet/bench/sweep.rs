@@ -10,12 +10,12 @@ use nix::unistd::Pid;
 use tokio::io::AsyncReadExt as _;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_link::config::parameter_settings;
+use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
 use zipnet_reports::chart::{self, Axis, Chart, Curve, Point};
 
 use super::cost::{AGGREGATOR, BARE_QUINN, Cost};
 use super::load::Measurement;
 use super::{Common, Interrupt, Shape, count, print, unless_interrupted};
-use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::files;
 
 /// Repeat zipnet bench load, varying the numbers of clients, servers and slots one at a time, and plot the CPU time

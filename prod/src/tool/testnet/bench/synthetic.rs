@@ -16,10 +16,10 @@ use std::time::Duration;
 use zipnet_core::types::id::{PeerId, Role};
 use zipnet_link::control::{Handle, control};
 use zipnet_link::host::lock;
+use zipnet_operator::error::CliError;
 
 use super::host::{self, BenchHost};
 use super::workers::Workers;
-use crate::error::CliError;
 
 /// What a measurement with synthetic clients does not show.
 pub(super) const LIMITS: &str = "Synthetic clients have their own identities, key changes and pads, but no connections, \

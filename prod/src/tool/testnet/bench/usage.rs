@@ -4,8 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
-
-use crate::error::{CliError, Context as _, bail};
+use zipnet_operator::error::{CliError, Context as _, bail};
 
 /// The files that this process opens besides the sockets of its clients.
 const OTHER_FILES: u64 = 128;

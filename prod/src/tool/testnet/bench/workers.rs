@@ -4,8 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use tokio::runtime::{Handle, Runtime};
-
-use crate::error::{CliError, Context as _};
+use zipnet_operator::error::{CliError, Context as _};
 
 /// The source address of the first client.
 const FIRST_SOURCE: Ipv4Addr = Ipv4Addr::new(127, 1, 0, 1);

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_process::admin::{self, PENDING, Published};
 
-use crate::tool::node::order_with;
+use crate::tool::node;
 
 /// What the clients of a local instance send.
 #[derive(Clone, Copy)]
@@ -59,7 +59,9 @@ fn message(number: u64, client: &str) -> String {
 
 /// Publishes a message, and waits until it can go into no further round.
 async fn lands(folder: &Path, message: String, period: Duration) -> bool {
-    let Ok(Ok(queued)) = order_with(folder, "/publish", message.into_bytes()).await else { return false };
+    let Ok(Ok(queued)) = node::local(folder).order_with("/publish", message.into_bytes()).await else {
+        return false;
+    };
     let path = format!("/publish/{}", queued["request"]);
     loop {
         match admin::ask(folder, &path, None)

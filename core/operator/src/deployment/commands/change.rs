@@ -1,0 +1,407 @@
+//! The course of every change: edit the folder in memory, plan, get consent, save, install and restart.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use zipnet_core::types::id::{Digest, PeerId};
+
+use super::apply::{self, Sender};
+use super::arguments::ChangeFlags;
+use super::{
+    add, cancel, consent, count, create, install, offers, publish, rehearse, relocate, remove, restart,
+    rotate, running, set, summary,
+};
+use crate::deployment::files::folder::Deployment;
+use crate::deployment::rules::description::file;
+use crate::deployment::rules::node::Kind;
+use crate::deployment::rules::plan::Step;
+use crate::deployment::rules::plan::pauses::Cause;
+use crate::deployment::rules::plan::risk::{self, Consent, Refusal, Risk};
+use crate::deployment::rules::traffic;
+use crate::error::{CliError, Context as _, Outcome, bail};
+use crate::system::Host;
+use crate::tools::Tools;
+use crate::words::fill;
+use crate::writes::Files;
+
+const REMOVES_COUNTED: &str = "removes members that count for your server's floor";
+
+#[derive(clap::Subcommand)]
+pub(crate) enum Change {
+    Create(create::Arguments),
+    Add(add::Arguments),
+    Remove(remove::Arguments),
+    Rotate(rotate::Arguments),
+    Count(count::Arguments),
+    Move(relocate::Arguments),
+    Set(set::Arguments),
+    Publish(publish::Arguments),
+    Apply(apply::Arguments),
+    Cancel(cancel::Arguments),
+}
+
+impl Change {
+    /// The folder, the flags that all changes have, and the fingerprint that the operator expects.
+    fn shared(&self) -> (&Path, &ChangeFlags, Option<Digest>) {
+        match self {
+            Self::Create(it) => (&it.folder, &it.change, None),
+            Self::Add(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Remove(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Rotate(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Count(it) => (&it.folder, &it.change, None),
+            Self::Move(it) => (&it.folder, &it.change, None),
+            Self::Set(it) => (&it.folder, &it.change, None),
+            Self::Publish(it) => (&it.folder, &it.change, None),
+            Self::Apply(it) => (&it.folder, &it.change, it.fingerprint.expected),
+            Self::Cancel(it) => (&it.folder, &it.change, None),
+        }
+    }
+}
+
+pub(super) async fn run(
+    host: &Host,
+    tools: &dyn Tools,
+    command: &Change,
+    environment: &BTreeMap<String, String>,
+) -> Outcome {
+    let is_dry = command.shared().1.dry_run;
+    let pass = Pass { host, tools, command, environment, sender: None, is_dry, has_left_offers: false };
+    let sender = match command {
+        Change::Apply(apply) if !apply.has_source() => return pass.with_every_offer().await,
+        Change::Apply(apply) => apply.from.as_deref().map(|server| Sender { server, start: None }),
+        _ => None,
+    };
+    Pass { sender, ..pass }.run().await
+}
+
+/// One change of the folder. `apply` makes one for each offer.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    host: &'a Host,
+    tools: &'a dyn Tools,
+    command: &'a Change,
+    environment: &'a BTreeMap<String, String>,
+    sender: Option<Sender<'a>>,
+    is_dry: bool,
+    /// Whether an earlier pass has shown an offer that was not taken.
+    has_left_offers: bool,
+}
+
+/// The operator has answered no.
+struct Declined;
+
+/// What the operator is asked about, besides the risks.
+#[derive(Default)]
+struct Questions {
+    /// The whole change, with words on where it comes from.
+    source: Option<String>,
+    /// The members that are to count at once.
+    counted: Vec<PeerId>,
+    newcomers: bool,
+}
+
+impl Questions {
+    const fn has_any(&self) -> bool {
+        self.source.is_some() || !self.counted.is_empty() || self.newcomers
+    }
+}
+
+/// A planned change that the operator has agreed to.
+struct Agreed {
+    deployment: Deployment,
+    steps: Vec<Step>,
+    /// What is left to print of it.
+    report: String,
+    rehearsal: String,
+}
+
+impl Pass<'_> {
+    /// Shows each offer, and takes those that the operator agrees to. No offer can hold up another one, or the
+    /// folder's own changes.
+    async fn with_every_offer(self) -> Outcome {
+        let root = self.command.shared().0;
+        let is_dry = self.is_dry || !self.host.can_ask();
+        let mut start = None;
+        let mut seen = BTreeSet::new();
+        let mut asked = BTreeSet::new();
+        let mut outcome: Option<Result<(), CliError>> = None;
+        while offers::are_exchanged(self.host, root)? {
+            let deployment = running::open(Files::lock(self.host, root)?).await?;
+            let Some((peer, offer)) = offers::next_sender(&deployment, &seen, &asked).await? else { break };
+            let name = deployment.name(peer);
+            let start = start.get_or_insert_with(|| deployment.applied.clone());
+            drop(deployment);
+            seen.insert(offer);
+            asked.insert(peer);
+
+            let sender = Some(Sender { server: &peer.to_string(), start: Some(start) });
+            let pass = Pass { sender, is_dry, ..self };
+            match pass.agree().await {
+                Ok(Ok(agreed)) if !is_dry => {
+                    let before = outcome.unwrap_or(Ok(()));
+                    outcome = Some(before.and(pass.carry_out(agreed).await));
+                }
+                Ok(Ok(agreed)) => {
+                    let mut advice = "This offer is not taken. To take it, use a terminal".to_owned();
+                    if agreed.deployment.may_lower_floor() || !agreed.deployment.risks.is_empty() {
+                        advice += ".";
+                    } else {
+                        advice += &format!(", or --from {name} --yes.");
+                    }
+                    self.host.to_stdout(&format!("\n{}\n\n", fill(&advice, "", "")));
+                }
+                Ok(Err(Declined)) => self.host.to_stdout("This offer is not taken.\n\n"),
+                Err(reason) => {
+                    self.host.to_stderr(&format!("warning: the offer of {name} is not taken: {reason}"))
+                }
+            }
+        }
+        match outcome {
+            Some(outcome) => outcome.map(|()| 0),
+            None => Pass { has_left_offers: !asked.is_empty(), ..self }.run().await,
+        }
+    }
+
+    async fn run(self) -> Outcome {
+        let Ok(agreed) = self.agree().await? else { bail!("nothing was changed") };
+        self.carry_out(agreed).await.map(|()| 0)
+    }
+
+    /// Plans the change in memory, shows what the operator must know, and asks.
+    async fn agree(self) -> Result<Result<Agreed, Declined>, CliError> {
+        let (_, flags, _) = self.command.shared();
+        let (mut deployment, origin) = self.edit().await?;
+        let steps = self.plan(&mut deployment).await?;
+        // The author of a description can cause steps, by leaving out a server that a statement names.
+        let is_start = deployment.is_first && (matches!(self.command, Change::Apply(_)) || steps.is_empty());
+        let summary = if is_start { summary::first(&mut deployment, flags.start)? } else { String::new() };
+        if let Some(origin) = &origin {
+            self.host.to_stdout(&format!("{origin}\n\n"));
+            risk::check_offer(&deployment.risks)?;
+        }
+        let unconfirmed = self.unconfirmed_risks(&deployment)?;
+        if let Some(note) = traffic::narrowed_delay(&deployment.applied, &deployment.next) {
+            deployment.report.note(file::NAME, &note);
+        }
+        if self.has_left_offers {
+            deployment.report.note(file::NAME, "lacks a change that another server offers");
+        }
+        let rehearsal = rehearse::write(&deployment, &steps, flags.scenario.as_deref())?;
+
+        // The author of a change has announced the interruptions that this folder has no part in.
+        let applies = |cause: &Cause| match cause {
+            Cause::Counting => matches!(self.command, Change::Count(_)),
+            Cause::Interruption => {
+                matches!(self.command, Change::Publish(_))
+                    || steps.contains(&Step::Share)
+                    || deployment.has_part_in(&steps)
+            }
+            _ => true,
+        };
+        self.host.to_stdout(&(summary::forecast(&deployment, &steps, applies) + &summary));
+
+        let questions = self.questions(&deployment, origin.as_deref());
+        deployment.record_newcomers();
+        let is_shown = origin.is_some() || questions.has_any() || !unconfirmed.is_empty();
+        let mut report = deployment.report.text(deployment.files.root(), self.is_dry || is_shown);
+        if is_shown {
+            self.host.to_stdout(&std::mem::take(&mut report));
+        }
+
+        if !consent::accepts_all(self.host, &unconfirmed)? {
+            return Ok(Err(Declined));
+        }
+        if let Some(source) = questions.source
+            && deployment.report.has_changes()
+            && !consent::ask(self.host, &source, "Apply this?")?
+        {
+            return Ok(Err(Declined));
+        }
+        if !questions.counted.is_empty() && !consent::counts_at_once(&deployment, &questions.counted)? {
+            return Ok(Err(Declined));
+        }
+        if questions.newcomers {
+            consent::decide_newcomers(&mut deployment)?;
+            deployment.record_newcomers();
+        }
+        if is_shown && !self.is_dry && deployment.report.has_changes() {
+            report = "\nApplied.\n".to_owned();
+        }
+        Ok(Ok(Agreed { deployment, steps, report, rehearsal }))
+    }
+
+    /// `origin` says whose offer was merged.
+    fn questions(self, deployment: &Deployment, origin: Option<&str>) -> Questions {
+        let mut questions = Questions::default();
+        if self.is_dry || self.is_scripted() {
+            return questions;
+        }
+        // A long change would scroll its origin out of view, so the question repeats that.
+        questions.source = origin.map(str::to_owned);
+        if !self.host.can_ask() {
+            return questions;
+        }
+
+        if origin.is_none() && self.is_received() && deployment.removes_counted() {
+            questions.source = Some(format!("This {REMOVES_COUNTED}."));
+        }
+        match self.command {
+            Change::Create(_) => return questions,
+            Change::Apply(_) => questions.newcomers = !deployment.undecided().is_empty(),
+            Change::Count(_) => questions.counted = deployment.counted_unseen(),
+            _ => {}
+        }
+        if deployment.gets_first_server() {
+            questions.counted = Vec::from_iter(deployment.next.counted());
+        }
+        questions
+    }
+
+    /// Also returns whose offer was merged, in words.
+    async fn edit(self) -> Result<(Deployment, Option<String>), CliError> {
+        let mut files = Files::lock(self.host, self.command.shared().0)?;
+        let deployment = match self.command {
+            Change::Create(arguments) => create::run(files, arguments, self.environment)?,
+            Change::Apply(arguments) => return apply::run(files, arguments, self.sender).await,
+            Change::Cancel(arguments) if arguments.edits => {
+                let restored = cancel::restore(&mut files)?;
+                let mut deployment = Deployment::open(files)?;
+                restored.iter().for_each(|name| deployment.report.changed(name, "restored".to_owned()));
+                deployment
+            }
+            Change::Publish(arguments) => {
+                publish::run(self.tools, Deployment::open(files)?, arguments).await?
+            }
+            Change::Rotate(arguments) => open_and_edit(files, arguments, rotate::run).await?,
+            Change::Count(arguments) => open_and_edit(files, arguments, count::run).await?,
+            Change::Move(arguments) => open_and_edit(files, arguments, relocate::run).await?,
+            Change::Add(arguments) => open_and_edit(files, arguments, add::run).await?,
+            Change::Remove(arguments) => open_and_edit(files, arguments, remove::run).await?,
+            Change::Set(arguments) => open_and_edit(files, arguments, set::run).await?,
+            Change::Cancel(arguments) => open_and_edit(files, arguments, cancel::run).await?,
+        };
+        Ok((deployment, None))
+    }
+
+    async fn plan(self, deployment: &mut Deployment) -> Result<Vec<Step>, CliError> {
+        let own = deployment.verify_own_key()?;
+        if deployment.is_first {
+            deployment.note_unverified_keys(&own);
+        }
+        let mut steps = deployment.plan()?;
+        deployment.report_offers()?;
+
+        let is_publication = matches!(self.command, Change::Publish(_));
+        if is_publication {
+            publish::resume(deployment, &mut steps);
+        }
+        let is_news = deployment.next.revision().digest != deployment.applied.revision().digest
+            || is_publication && offers::is_any_behind(deployment).await;
+        if self.is_received() || !is_news {
+            steps.retain(|step| *step != Step::Share);
+        }
+        // An earlier change may still wait for its maintenance window.
+        let running = running::ask(deployment).await;
+        if !steps.contains(&Step::StopAll) && running.iter().any(|node| node.needs_new_log(&deployment.next))
+        {
+            steps.insert(0, Step::StopAll);
+        }
+        if matches!(self.command, Change::Apply(_))
+            && !steps.iter().any(|step| matches!(step, Step::Count(_)))
+        {
+            steps.extend(Some(deployment.undecided()).filter(|members| !members.is_empty()).map(Step::Count));
+        }
+        Ok(steps)
+    }
+
+    const fn is_received(self) -> bool {
+        self.sender.is_some() || matches!(self.command, Change::Apply(apply) if apply.has_source())
+    }
+
+    const fn is_scripted(self) -> bool {
+        matches!(self.command, Change::Apply(apply) if apply.yes)
+    }
+
+    /// The risks that the operator must be asked about. It fails if neither the flags nor answers can accept them all.
+    fn unconfirmed_risks(self, deployment: &Deployment) -> Result<Vec<Risk>, CliError> {
+        let Deployment { applied, next, risks, .. } = deployment;
+        let (_, flags, fingerprint) = self.command.shared();
+        let may_ask = !self.is_dry && !self.is_scripted() && self.host.can_ask();
+        // An operator who passes --force has not seen what will be offered.
+        let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
+
+        let warn_of = |risk: &Risk| self.host.to_stderr(&format!("warning: {risk}"));
+        match (Consent { fingerprint, is_forced }).decide(risks.clone(), next) {
+            Err(Refusal::Risks(risks))
+                if may_ask && (flags.is_forced() || risks.iter().all(|risk| risk.takes_an_answer())) =>
+            {
+                return Ok(risks);
+            }
+            Err(Refusal::Risks(risks))
+                if self.is_dry && self.host.can_ask() && risks.iter().all(|risk| risk.takes_an_answer()) =>
+            {
+                risks.iter().for_each(warn_of);
+            }
+            Err(refusal @ Refusal::Risks(_))
+                if self.is_received() && !next.other_settings(applied).is_empty() =>
+            {
+                bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
+            }
+            forced => forced?.iter().for_each(warn_of),
+        }
+        if self.is_scripted() && deployment.may_lower_floor() {
+            bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");
+        }
+        let is_unasked = self.is_received() && self.sender.is_none() && !self.is_dry && !may_ask;
+        if is_unasked && !is_forced && deployment.removes_counted() {
+            let members = deployment.names(&applied.beyond(next, Kind::Client));
+            bail!(
+                "this {REMOVES_COUNTED}: {members}\nNothing was changed. Use a terminal, or remove them yourself \
+                 first, with zipnet deployment remove."
+            );
+        }
+        Ok(Vec::new())
+    }
+
+    /// Saves, installs and restarts, and prints the steps that remain.
+    async fn carry_out(self, agreed: Agreed) -> Result<(), CliError> {
+        let Agreed { mut deployment, mut steps, report, rehearsal } = agreed;
+        let (_, flags, _) = self.command.shared();
+        if !self.is_dry {
+            deployment.save()?;
+        }
+        self.host.to_stdout(&report);
+
+        let due = install::due(&deployment, &steps);
+        let installs = flags.start || !deployment.is_first && install::has_service(&deployment);
+        let mut outcome = Ok(());
+        if !self.is_dry {
+            // If the folder has no risk, --force can be meant only for the machine.
+            let is_forced = flags.is_forced() && deployment.risks.is_empty() && !self.is_received();
+            if installs {
+                outcome = install::all(&deployment, &due, flags.start, is_forced)
+                    .await
+                    .context("the folder is saved, but installing has failed");
+            }
+            if outcome.is_ok() {
+                outcome = restart::all(&deployment, &mut steps, &due).await;
+            }
+            if outcome.is_ok() && steps.contains(&Step::Share) {
+                offers::await_sending(&deployment).await;
+            }
+        }
+        deployment.describe(&steps, if installs { &due } else { &[] });
+        self.host.to_stdout(&(deployment.report.steps(deployment.files.root()) + &rehearsal));
+        outcome
+    }
+}
+
+async fn open_and_edit<A>(
+    files: Files,
+    arguments: &A,
+    edit: fn(&mut Deployment, &A) -> Result<(), CliError>,
+) -> Result<Deployment, CliError> {
+    let mut deployment = running::open(files).await?;
+    edit(&mut deployment, arguments)?;
+    Ok(deployment)
+}

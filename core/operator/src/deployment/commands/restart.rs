@@ -1,0 +1,212 @@
+//! Makes the running nodes of this machine follow a change, with a restart where they need one.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+use zipnet_core::types::time::Time;
+
+use super::{install, running};
+use crate::deployment::files::folder::Deployment;
+use crate::deployment::files::install::site::Site;
+use crate::deployment::rules::local::NodeFolder;
+use crate::deployment::rules::node::Kind;
+use crate::deployment::rules::plan::{Effect, Step, progress};
+use crate::error::{CliError, Context as _};
+use crate::node::Target;
+use crate::node::status::{POLL, until};
+use crate::system::Host;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+/// A node reads a changed file within about two seconds.
+const RELOADING: Duration = Duration::from_secs(8);
+/// The other servers notice a graceful stop within this time.
+const TURN: Duration = Duration::from_secs(2);
+
+/// Whether a node runs with its new files, from the best answer to the worst.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Following {
+    Current,
+    Unknown,
+    NeedsRestart,
+}
+
+/// Restarts the services of the `installed` kinds that need it, and corrects the steps by what the nodes then need.
+pub(super) async fn all(
+    deployment: &Deployment,
+    steps: &mut Vec<Step>,
+    installed: &[Kind],
+) -> Result<(), CliError> {
+    // These steps come first, and the operators must agree on them.
+    let must_wait =
+        steps.iter().any(|step| matches!(step, Step::StopAll | Step::DeclareDead(_) | Step::Approve(_)));
+    // Without a service, thousands of clients' folders need no search. An archive cannot be asked.
+    let last = if install::has_service(deployment) { Kind::Client } else { Kind::Relay };
+    for kind in installed.iter().filter(|kind| **kind <= last) {
+        let mut worst = None;
+        for folder in deployment.active(*kind) {
+            let following = follow(deployment, folder, must_wait).await?;
+            if following == Following::Current {
+                steps.retain(|step| folder.peer.is_none_or(|peer| *step != Step::Move(peer)));
+            }
+            // A move has its own restart.
+            if folder.peer.is_none_or(|peer| !steps.contains(&Step::Move(peer))) {
+                worst = worst.max(Some(following));
+            }
+        }
+
+        let needed = match worst {
+            Some(Following::Current) => Effect::Reload,
+            Some(Following::NeedsRestart) if !must_wait => Effect::Restart,
+            _ => continue,
+        };
+        for step in steps.iter_mut() {
+            if let Step::Update { kind: updated, effect } = step
+                && updated == kind
+            {
+                *effect = needed;
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn follow(
+    deployment: &Deployment,
+    folder: &NodeFolder,
+    must_wait: bool,
+) -> Result<Following, CliError> {
+    let host = deployment.host();
+    let Some(site) = Site::find(&deployment.files, folder) else { return Ok(Following::Unknown) };
+    let state = deployment.files.root().join(site.state);
+    if !host.nodes().is_answered(&state).await {
+        return Ok(Following::Unknown);
+    }
+    let Some(service) = site.service else { return Ok(await_reload(host, folder, &state).await) };
+    if !install::awaits_restart(deployment, folder)? {
+        return Ok(Following::Current);
+    }
+    // Of two servers, neither is a majority, so only their operators can choose a time.
+    let is_too_small = folder.kind == Kind::Server && deployment.next.of_kind(Kind::Server).count() < 3;
+    if must_wait || is_too_small {
+        return Ok(Following::NeedsRestart);
+    }
+
+    let unit = format!("zipnet-{}@{service}", folder.kind.unit());
+    restart(host, folder, &unit, &Target::local(host, &state))
+        .await
+        .context(format!("the change is installed, but restarting {unit} has failed"))
+        .advice(format!(
+            "run zipnet deployment apply later, or systemctl restart {unit}, which pauses the log"
+        ))?;
+    host.to_stdout(&format!("restarted {unit}\n"));
+    Ok(Following::Current)
+}
+
+/// Waits for a node that runs from its folder, as long as it lacks only what it can reload.
+async fn await_reload(host: &Host, folder: &NodeFolder, state: &Path) -> Following {
+    let deadline = host.now().after(RELOADING);
+    loop {
+        let Some(started) = running::started(host, folder, state).await else { return Following::Unknown };
+        match progress::lag(folder.kind, &started, &folder.next) {
+            Effect::None => return Following::Current,
+            Effect::Reload if host.now() < deadline => host.sleep(POLL).await,
+            Effect::Reload | Effect::Restart => return Following::NeedsRestart,
+        }
+    }
+}
+
+async fn restart(host: &Host, folder: &NodeFolder, unit: &str, node: &Target) -> Result<(), CliError> {
+    if folder.kind != Kind::Server {
+        return host.services().systemctl(&["restart", unit]).await;
+    }
+    // A server counts at its start all accepted members that it has not read of before.
+    let accepted = folder.next.newcomers().accepted;
+    let has_read =
+        |status: &Value| accepted.iter().all(|it| status["accepted_clients"][it.to_string()].is_boolean());
+    until(node, PATIENCE, "it to read its list", has_read).await?;
+
+    let turn = Turn::default();
+    let has_turn = |status: &Value| turn.has_come(status, host.now());
+    until(node, PATIENCE, "a leader, and a majority of the other voters", has_turn).await?;
+    host.services().systemctl(&["restart", unit]).await?;
+    until(node, PATIENCE, "a leader", |status| status["leader_active"] == true).await
+}
+
+/// Keeps servers whose operators wait for the same moment from restarting together: each waits another time.
+#[derive(Default)]
+struct Turn {
+    spare_since: Cell<Option<Time>>,
+}
+
+impl Turn {
+    fn has_come(&self, status: &Value, now: Time) -> bool {
+        if !is_spare(status) {
+            self.spare_since.set(None);
+            return false;
+        }
+        let since = self.spare_since.get().unwrap_or(now);
+        self.spare_since.set(Some(since));
+
+        let servers = status["servers"].as_array().into_iter().flatten();
+        let earlier = servers.filter(|server| server["peer"].as_str() < status["peer"].as_str());
+        now.since(since) >= earlier.map(|_| TURN).sum::<Duration>()
+    }
+}
+
+/// Whether the committee has a leader, and a majority without this server.
+fn is_spare(status: &Value) -> bool {
+    let servers = status["servers"].as_array().into_iter().flatten();
+    let voters =
+        Vec::from_iter(servers.filter(|server| server["vote"] == "voter" || server["vote"] == "old-disk"));
+    let can_vote = |voter: &&&Value| {
+        voter["vote"] == "voter" && voter["linked"] == true && voter["peer"] != status["peer"]
+    };
+    status["leader_active"] == true && 2 * voters.iter().filter(can_vote).count() > voters.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_server_waits_again_if_an_earlier_one_stops_first() {
+        let status = |own: &str, is_first_linked: bool| {
+            let servers = [("a", is_first_linked), ("b", true), ("c", true)]
+                .map(|(peer, linked)| json!({"peer": peer, "vote": "voter", "linked": linked}));
+            json!({"peer": own, "leader_active": true, "servers": servers})
+        };
+        let start = Time::default();
+        assert!(Turn::default().has_come(&status("a", true), start));
+
+        let second = Turn::default();
+        for (turns, is_first_linked, expected) in
+            [(0, true, false), (1, false, false), (2, true, false), (3, true, true)]
+        {
+            assert_eq!(second.has_come(&status("b", is_first_linked), start.after(TURN * turns)), expected);
+        }
+    }
+
+    #[test]
+    fn a_server_is_spare_only_if_the_others_are_a_majority() {
+        let [up, down, wiped] = [("voter", true), ("voter", false), ("old-disk", true)];
+        for (others, expected) in [
+            (&[up, up][..], true),
+            (&[up], false),
+            (&[up, down], false),
+            (&[up, wiped], false),
+            (&[up, up, down], false),
+            (&[up, up, up, down], true),
+        ] {
+            let rows = [up].into_iter().chain(others.iter().copied()).zip(0_u8..);
+            let servers = Vec::from_iter(
+                rows.map(|((vote, linked), peer)| json!({"peer": peer, "vote": vote, "linked": linked})),
+            );
+            let status = json!({"peer": 0, "leader_active": true, "servers": servers});
+            assert_eq!(is_spare(&status), expected, "{others:?}");
+        }
+    }
+}
