@@ -6,10 +6,11 @@ pub(crate) mod sample;
 
 use std::any::Any;
 use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use futures_util::future::LocalBoxFuture;
 use zipnet_core::types::time::Time;
@@ -220,7 +221,11 @@ impl dyn System {
     /// Makes a file or folder durable, with its name.
     pub(crate) fn sync_entry(&self, path: &Path) -> io::Result<()> {
         let paths = Vec::from_iter(path.ancestors().take(2).map(Path::to_owned));
-        self.disk().sync(Path::new("."), &paths)
+        match self.disk().sync(Path::new("."), &paths) {
+            // The folder above may be writable, but not readable.
+            Err(reason) if reason.kind() == ErrorKind::PermissionDenied => Ok(()),
+            synced => synced,
+        }
     }
 
     /// Creates the folder of a deployment or of the services durably, unless it exists.
@@ -236,6 +241,13 @@ impl dyn System {
     pub fn create_folders(&self, folder: &Path, mode: Mode) -> io::Result<()> {
         let is_missing = |folder: &&Path| !folder.as_os_str().is_empty() && !self.exists(folder);
         let missing = Vec::from_iter(folder.ancestors().take_while(is_missing));
-        missing.into_iter().rev().try_for_each(|folder| self.disk().create_folder(folder, mode))
+        for folder in missing.into_iter().rev() {
+            match self.disk().create_folder(folder, mode) {
+                // Another command was faster.
+                Err(reason) if reason.kind() == ErrorKind::AlreadyExists && self.is_folder(folder) => {}
+                created => created?,
+            }
+        }
+        Ok(())
     }
 }

@@ -50,7 +50,8 @@ pub(super) fn commit(
     let committed = journal.stage(changes).and_then(|()| {
         host.ignore_interrupts();
         last();
-        host.disk().rename_all(&[Move { from: root.join(BEGUN), to: root.join(COMMITTED) }])
+        host.disk().rename_all(&[Move { from: root.join(BEGUN), to: root.join(COMMITTED) }])?;
+        host.disk().entry(&root.join(COMMITTED)).map(drop).path_context("failed to write in", root)
     });
     committed.inspect_err(|_| drop(journal.undo())).advice("nothing was changed")?;
     journal.complete().advice("the change is committed, and the next command will complete it")

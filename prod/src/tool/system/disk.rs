@@ -18,8 +18,8 @@ use zipnet_transport::folder;
 
 use crate::files;
 
-/// For more files, syncing the whole file system once is faster.
-const SINGLE_SYNCS_MAX: usize = 200;
+/// For more files and folders, syncing the whole file system once is faster.
+const SINGLE_SYNCS_MAX: usize = 400;
 /// Some file systems wait for the disk whenever they free a replaced file, and these waits can overlap.
 const WORKERS_MAX: usize = 64;
 const MOVES_PER_WORKER: usize = 64;

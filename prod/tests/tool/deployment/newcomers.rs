@@ -99,19 +99,23 @@ fn a_file_that_removes_a_member_and_a_name_to_count_are_shown_first() {
     let dana = world.request("dana", "client");
     world.must(0, "add o0 client --request dana.request");
     world.must(0, "remove o0 m5");
+    fs::copy(world.file("o0/deployment.toml"), world.file("o2/deployment.toml")).unwrap();
+    assert!(world.attempt(0, "apply o2").unwrap_err().contains("removes members that count"));
 
     let shown = world.answer("apply o1 o0/deployment.toml", "yes no");
     assert!(
         shown.contains("This removes members that count for your server's floor. Apply this?"),
         "{shown}"
     );
-    let shown = world.answer(&format!("count o1 {dana}"), "yes");
+    assert!(world.attempt(0, "count o1 dana").unwrap_err().contains("you have not accepted dana"));
+    let shown = world.answer("count o1 dana", "yes");
     assert!(shown.contains(&format!("{dana} Have they told you these ids?")), "{shown}");
 }
 
 #[test]
 fn a_server_that_joins_an_aggregators_folder_shows_whom_it_will_count() {
     let world = on_loopback();
+    assert!(world.attempt(0, "add g server new.test:1 --key k0").unwrap_err().contains("have not accepted"));
     let shown = world.answer("add g server new.test:1 --key k0", "yes");
     assert!(shown.contains("Your server will count these members") && shown.contains(&world.id("m0/client")));
 }

@@ -242,7 +242,7 @@ impl Pass<'_> {
             return questions;
         }
 
-        if origin.is_none() && self.is_received() && deployment.removes_counted() {
+        if origin.is_none() && self.has_foreign_removal(deployment) {
             questions.source = Some(format!("This {REMOVES_COUNTED}."));
         }
         match self.command {
@@ -318,6 +318,10 @@ impl Pass<'_> {
         self.sender.is_some() || matches!(self.command, Change::Apply(apply) if apply.has_source())
     }
 
+    fn has_foreign_removal(self, deployment: &Deployment) -> bool {
+        deployment.removes_counted() && (self.is_received() || deployment.has_edited_removal)
+    }
+
     const fn is_scripted(self) -> bool {
         matches!(self.command, Change::Apply(apply) if apply.yes)
     }
@@ -352,8 +356,17 @@ impl Pass<'_> {
         if self.is_scripted() && deployment.may_lower_floor() {
             bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");
         }
-        let is_unasked = self.is_received() && self.sender.is_none() && !self.is_dry && !may_ask;
-        if is_unasked && !is_forced && deployment.removes_counted() {
+        if self.is_dry || may_ask || is_forced {
+            return Ok(Vec::new());
+        }
+        if deployment.gets_first_server() && !deployment.is_first {
+            bail!(
+                "the new server would count members that you have not accepted.\nNothing was changed. Use a terminal, \
+                 which shows them, or pass --force."
+            );
+        }
+        // An offer has its own question, which needs no terminal.
+        if self.sender.is_none() && self.has_foreign_removal(deployment) {
             let members = deployment.names(&applied.beyond(next, Kind::Client));
             bail!(
                 "this {REMOVES_COUNTED}: {members}\nNothing was changed. Use a terminal, or remove them yourself \

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use zipnet_facts::pasted;
+
 use super::arguments::ChangeFlags;
 use super::select::NodeIndex;
 use crate::deployment::files::folder::Deployment;
@@ -27,7 +29,16 @@ pub(crate) fn run(deployment: &mut Deployment, arguments: &Arguments) -> Result<
     let index = NodeIndex::new(deployment)?;
     let mut members = Vec::new();
     for name in &arguments.member {
-        members.push(index.find(name)?.peer.ok_or_else(|| format!("{name} is not a member"))?);
+        let member = index.find(name)?.peer.ok_or_else(|| format!("{name} is not a member"))?;
+        // Another operator may have chosen the name.
+        let is_known = deployment.newcomers.accepted.contains(&member) || deployment.folder(member).is_some();
+        let is_id = member.to_string().starts_with(&pasted::digits(name).to_lowercase());
+        if !is_known && !is_id && !deployment.host().can_ask() && deployment.next.pending.contains(&member) {
+            bail!(
+                "you have not accepted {name}, so use a terminal, or give the id that this member has told you"
+            );
+        }
+        members.push(member);
     }
     for member in members {
         deployment.next.count(member)?;

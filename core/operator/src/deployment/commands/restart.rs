@@ -1,11 +1,11 @@
 //! Makes the running nodes of this machine follow a change, with a restart where they need one.
 
-use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
-use zipnet_core::types::time::Time;
+use zipnet_facts::variable::ALLOWED_SERVERS;
 
 use super::{install, running};
 use crate::deployment::files::folder::Deployment;
@@ -21,8 +21,10 @@ use crate::system::Host;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// A node reads a changed file within about two seconds.
 const RELOADING: Duration = Duration::from_secs(8);
-/// The other servers notice a graceful stop within this time.
-const TURN: Duration = Duration::from_secs(2);
+/// Servers restart in turns of this length, in which the others notice a graceful stop.
+const TURN_MS: u32 = 3_000;
+/// A restart begins within this first part of a turn.
+const TURN_START_MS: u64 = 1_000;
 
 /// Whether a node runs with its new files, from the best answer to the worst.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -127,32 +129,25 @@ async fn restart(host: &Host, folder: &NodeFolder, unit: &str, node: &Target) ->
         |status: &Value| accepted.iter().all(|it| status["accepted_clients"][it.to_string()].is_boolean());
     until(node, PATIENCE, "it to read its list", has_read).await?;
 
-    let turn = Turn::default();
-    let has_turn = |status: &Value| turn.has_come(status, host.now());
-    until(node, PATIENCE, "a leader, and a majority of the other voters", has_turn).await?;
+    let servers = u32::try_from(folder.next.peers(ALLOWED_SERVERS).map_or(0, |all| all.len()))?;
+    let patience = PATIENCE + Duration::from_millis(TURN_MS.into()) * servers;
+    let may_restart = |status: &Value| is_spare(status) && has_turn(status, host.wall_clock());
+    until(node, patience, "a leader, and a majority of the other voters", may_restart).await?;
     host.services().systemctl(&["restart", unit]).await?;
     until(node, PATIENCE, "a leader", |status| status["leader_active"] == true).await
 }
 
-/// Keeps servers whose operators wait for the same moment from restarting together: each waits another time.
-#[derive(Default)]
-struct Turn {
-    spare_since: Cell<Option<Time>>,
-}
-
-impl Turn {
-    fn has_come(&self, status: &Value, now: Time) -> bool {
-        if !is_spare(status) {
-            self.spare_since.set(None);
-            return false;
-        }
-        let since = self.spare_since.get().unwrap_or(now);
-        self.spare_since.set(Some(since));
-
-        let servers = status["servers"].as_array().into_iter().flatten();
-        let earlier = servers.filter(|server| server["peer"].as_str() < status["peer"].as_str());
-        now.since(since) >= earlier.map(|_| TURN).sum::<Duration>()
+/// Keeps servers whose operators wait for the same moment from restarting together, as far as their clocks agree.
+fn has_turn(status: &Value, wall_clock: u64) -> bool {
+    let servers = status["servers"].as_array().into_iter().flatten();
+    let voters =
+        BTreeSet::from_iter(servers.filter(|it| it["vote"] == "voter").map(|it| it["peer"].as_str()));
+    let own = status["peer"].as_str();
+    if !voters.contains(&own) {
+        return true;
     }
+    let turn = usize::try_from(wall_clock / u64::from(TURN_MS) % voters.len() as u64).unwrap_or_default();
+    wall_clock % u64::from(TURN_MS) < TURN_START_MS && voters.iter().nth(turn) == Some(&own)
 }
 
 /// Whether the committee has a leader, and a majority without this server.
@@ -173,21 +168,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_waits_again_if_an_earlier_one_stops_first() {
-        let status = |own: &str, is_first_linked: bool| {
-            let servers = [("a", is_first_linked), ("b", true), ("c", true)]
-                .map(|(peer, linked)| json!({"peer": peer, "vote": "voter", "linked": linked}));
-            json!({"peer": own, "leader_active": true, "servers": servers})
+    fn the_turns_of_two_servers_are_two_seconds_apart() {
+        let servers = ["a", "b", "c"].map(|peer| json!({"peer": peer, "vote": "voter"}));
+        let turns = |own| {
+            let status = json!({"peer": own, "servers": servers});
+            Vec::from_iter((0..18).filter(|second| has_turn(&status, second * 1_000 + 999)))
         };
-        let start = Time::default();
-        assert!(Turn::default().has_come(&status("a", true), start));
-
-        let second = Turn::default();
-        for (turns, is_first_linked, expected) in
-            [(0, true, false), (1, false, false), (2, true, false), (3, true, true)]
-        {
-            assert_eq!(second.has_come(&status("b", is_first_linked), start.after(TURN * turns)), expected);
-        }
+        assert_eq!(["a", "b", "c"].map(turns), [[0, 9], [3, 12], [6, 15]]);
     }
 
     #[test]

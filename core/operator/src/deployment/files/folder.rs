@@ -57,6 +57,8 @@ pub(crate) struct Deployment {
     pub(crate) newcomers: Newcomers,
     /// The newcomers that the sender of an offer does not count.
     pub(crate) claimed_bots: BTreeSet<PeerId>,
+    /// Whether the description's file removes members that count. It may be a copy of another operator's.
+    pub(crate) has_edited_removal: bool,
     /// The reasons to refuse the change unless it is forced.
     pub(crate) risks: Vec<Risk>,
     /// The public keys of this folder's operator, once they are verified.
@@ -78,6 +80,7 @@ impl Deployment {
         Self {
             newcomers,
             claimed_bots: BTreeSet::new(),
+            has_edited_removal: false,
             files,
             applied,
             next,
@@ -155,6 +158,7 @@ impl Deployment {
                 );
             }
         }
+        this.has_edited_removal = this.is_independent() && this.removes_counted();
         adopt::edits(&this.applied, &mut this.next, &this.folders)?;
         this.next.follow_statements()?;
         Ok(this)

@@ -48,7 +48,9 @@ impl Deployment {
     /// Whether a server gets its files here, and none has told it which members its operator has accepted.
     pub(crate) fn gets_first_server(&self) -> bool {
         let is_starting = |folder: &NodeFolder| folder.kind == Kind::Server && folder.is_in_use();
-        self.active(Kind::Server).next().is_none() && self.folders.iter().any(is_starting)
+        let is_returning =
+            |folder: &NodeFolder| folder.peer.is_some_and(|peer| self.applied.is_removed(peer));
+        self.active(Kind::Server).all(is_returning) && self.folders.iter().any(is_starting)
     }
 
     /// The members that the operator names to count, and has not accepted before. A name may come from another operator.
