@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::{env, fs};
 
 use zipnet_facts::variable::{DESCRIPTOR, STATE_DIR};
+use zipnet_link::config::env_file::PREFIX;
 use zipnet_operator::error::{CliError, Context as _, bail};
 use zipnet_operator::system::{Pending, Services, Trial};
 use zipnet_process::{admin, terminal};
@@ -78,7 +79,8 @@ fn stage<'a>(trial: &'a Trial, scratch: &Path) -> Result<BTreeMap<&'a str, OsStr
     );
     variables.insert(STATE_DIR, scratch.join("state").into());
     for (variable, files) in &trial.unsaved {
-        let copy = scratch.join(variable);
+        // A node refuses a path that has the name of a variable.
+        let copy = scratch.join(variable.trim_start_matches(PREFIX).to_lowercase());
         for (below, content) in files {
             let file = PathBuf::from_iter(copy.components().chain(below.components()));
             file.parent()
