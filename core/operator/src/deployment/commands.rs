@@ -1,7 +1,7 @@
 //! The commands. Each has a module of its name (`relocate` for `move`),
 //! and those that change the description share `change`.
 //!
-//! They also share `arguments`, `consent`, `founding`, `offers`, `restart`, `running` and `select`.
+//! They also share `arguments`, `consent`, `founding`, `offers`, `questions`, `restart`, `running` and `select`.
 //! `steps`, `summary` and `rehearse` turn a plan into output.
 
 mod add;
@@ -18,6 +18,7 @@ pub(crate) mod init;
 mod install;
 mod offers;
 mod publish;
+mod questions;
 mod rehearse;
 mod relocate;
 mod remove;

@@ -92,7 +92,7 @@ fn a_change_reaches_the_others_only_when_they_agree_and_everybody_sees_who_is_la
         world
             .attempt(0, "apply o1 --from server-1 --yes")
             .unwrap_err()
-            .contains("lowers your server's floor")
+            .contains("can lower your server's floor")
     );
     assert!(!world.succeeds_with("apply o1 --from server-1", "no\n"));
     assert_eq!(world.read("o1/deployment.toml"), before);
@@ -120,7 +120,22 @@ fn a_script_takes_no_name_and_no_removal_of_a_counted_member() {
 
     // The description's floor is 5 before and after, but the server may count carol by now.
     world.must(0, "remove o0 carol");
-    assert!(!world.until_says("apply o1 --from server-1 --yes", "lowers your server's floor"));
+    assert!(!world.until_says("apply o1 --from server-1 --yes", "can lower your server's floor"));
+}
+
+#[test]
+fn a_removed_server_that_has_stopped_is_still_to_be_retired() {
+    let world = on_loopback();
+    world.must(0, "add o2 server a.test:1 --key k2");
+    let names = fs::read_dir(world.file("o2")).unwrap().map(|entry| entry.unwrap().file_name());
+    let added =
+        names.filter_map(|name| name.into_string().ok()).find(|name| name.starts_with("server-")).unwrap();
+    fs::create_dir(world.file(&format!("o2/{added}/state"))).unwrap();
+
+    world.must(0, "cancel o2 --key k2");
+    assert!(
+        world.attempt(0, "check o2").unwrap_err().contains(&format!("Retire {added}, which has stopped"))
+    );
 }
 
 #[test]

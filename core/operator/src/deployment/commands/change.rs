@@ -3,28 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use zipnet_core::types::id::{Digest, PeerId};
+use zipnet_core::types::id::Digest;
 
 use super::apply::{self, Sender};
 use super::arguments::ChangeFlags;
+use super::questions::{Invocation, Source, Subject};
 use super::{
-    add, cancel, consent, count, create, install, offers, publish, rehearse, relocate, remove, restart,
-    rotate, running, set, summary,
+    add, cancel, count, create, install, offers, publish, rehearse, relocate, remove, restart, rotate,
+    running, set, summary,
 };
 use crate::deployment::files::folder::Deployment;
 use crate::deployment::rules::description::file;
-use crate::deployment::rules::node::Kind;
 use crate::deployment::rules::plan::Step;
 use crate::deployment::rules::plan::pauses::Cause;
-use crate::deployment::rules::plan::risk::{self, Consent, Refusal, Risk};
+use crate::deployment::rules::plan::risk::{self, Consent};
 use crate::deployment::rules::traffic;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::system::Host;
 use crate::tools::Tools;
 use crate::words::fill;
 use crate::writes::Files;
-
-const REMOVES_COUNTED: &str = "removes members that count for your server's floor";
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Change {
@@ -89,22 +87,6 @@ struct Pass<'a> {
 
 /// The operator has answered no.
 struct Declined;
-
-/// What the operator is asked about, besides the risks.
-#[derive(Default)]
-struct Questions {
-    /// The whole change, with words on where it comes from.
-    source: Option<String>,
-    /// The members that are to count at once.
-    counted: Vec<PeerId>,
-    newcomers: bool,
-}
-
-impl Questions {
-    const fn has_any(&self) -> bool {
-        self.source.is_some() || !self.counted.is_empty() || self.newcomers
-    }
-}
 
 /// A planned change that the operator has agreed to.
 struct Agreed {
@@ -179,7 +161,7 @@ impl Pass<'_> {
             self.host.to_stdout(&format!("{origin}\n\n"));
             risk::check_offer(&deployment.risks)?;
         }
-        let unconfirmed = self.unconfirmed_risks(&deployment)?;
+        let questions = self.invocation().questions(&deployment, origin.as_deref())?;
         if let Some(note) = traffic::narrowed_delay(&deployment.applied, &deployment.next) {
             deployment.report.note(file::NAME, &note);
         }
@@ -200,61 +182,20 @@ impl Pass<'_> {
         };
         self.host.to_stdout(&(summary::forecast(&deployment, &steps, applies) + &summary));
 
-        let questions = self.questions(&deployment, origin.as_deref());
         deployment.record_newcomers();
-        let is_shown = origin.is_some() || questions.has_any() || !unconfirmed.is_empty();
+        let is_shown = origin.is_some() || questions.has_any();
         let mut report = deployment.report.text(deployment.files.root(), self.is_dry || is_shown);
         if is_shown {
             self.host.to_stdout(&std::mem::take(&mut report));
         }
 
-        if !consent::accepts_all(self.host, &unconfirmed)? {
+        if !questions.ask(&mut deployment)? {
             return Ok(Err(Declined));
-        }
-        if let Some(source) = questions.source
-            && deployment.report.has_changes()
-            && !consent::ask(self.host, &source, "Apply this?")?
-        {
-            return Ok(Err(Declined));
-        }
-        if !questions.counted.is_empty() && !consent::counts_at_once(&deployment, &questions.counted)? {
-            return Ok(Err(Declined));
-        }
-        if questions.newcomers {
-            consent::decide_newcomers(&mut deployment)?;
-            deployment.record_newcomers();
         }
         if is_shown && !self.is_dry && deployment.report.has_changes() {
             report = "\nApplied.\n".to_owned();
         }
         Ok(Ok(Agreed { deployment, steps, report, rehearsal }))
-    }
-
-    /// `origin` says whose offer was merged.
-    fn questions(self, deployment: &Deployment, origin: Option<&str>) -> Questions {
-        let mut questions = Questions::default();
-        if self.is_dry || self.is_scripted() {
-            return questions;
-        }
-        // A long change would scroll its origin out of view, so the question repeats that.
-        questions.source = origin.map(str::to_owned);
-        if !self.host.can_ask() {
-            return questions;
-        }
-
-        if origin.is_none() && self.has_foreign_removal(deployment) {
-            questions.source = Some(format!("This {REMOVES_COUNTED}."));
-        }
-        match self.command {
-            Change::Create(_) => return questions,
-            Change::Apply(_) => questions.newcomers = !deployment.undecided().is_empty(),
-            Change::Count(_) => questions.counted = deployment.counted_unseen(),
-            _ => {}
-        }
-        if deployment.gets_first_server() {
-            questions.counted = Vec::from_iter(deployment.next.counted());
-        }
-        questions
     }
 
     /// Also returns whose offer was merged, in words.
@@ -318,62 +259,26 @@ impl Pass<'_> {
         self.sender.is_some() || matches!(self.command, Change::Apply(apply) if apply.has_source())
     }
 
-    fn has_foreign_removal(self, deployment: &Deployment) -> bool {
-        deployment.removes_counted() && (self.is_received() || deployment.has_edited_removal)
-    }
-
-    const fn is_scripted(self) -> bool {
-        matches!(self.command, Change::Apply(apply) if apply.yes)
-    }
-
-    /// The risks that the operator must be asked about. It fails if neither the flags nor answers can accept them all.
-    fn unconfirmed_risks(self, deployment: &Deployment) -> Result<Vec<Risk>, CliError> {
-        let Deployment { applied, next, risks, .. } = deployment;
+    fn invocation(self) -> Invocation {
         let (_, flags, fingerprint) = self.command.shared();
-        let may_ask = !self.is_dry && !self.is_scripted() && self.host.can_ask();
-        // An operator who passes --force has not seen what will be offered.
-        let is_forced = flags.is_forced() && !(may_ask && self.sender.is_some());
-
-        let warn_of = |risk: &Risk| self.host.to_stderr(&format!("warning: {risk}"));
-        match (Consent { fingerprint, is_forced }).decide(risks.clone(), next) {
-            Err(Refusal::Risks(risks))
-                if may_ask && (flags.is_forced() || risks.iter().all(|risk| risk.takes_an_answer())) =>
-            {
-                return Ok(risks);
-            }
-            Err(Refusal::Risks(risks))
-                if self.is_dry && self.host.can_ask() && risks.iter().all(|risk| risk.takes_an_answer()) =>
-            {
-                risks.iter().for_each(warn_of);
-            }
-            Err(refusal @ Refusal::Risks(_))
-                if self.is_received() && !next.other_settings(applied).is_empty() =>
-            {
-                bail!("{refusal}\n--keep-settings takes only the other copy's nodes, members and statements.")
-            }
-            forced => forced?.iter().for_each(warn_of),
+        let source = match self.sender {
+            Some(_) => Source::Offer,
+            None if self.is_received() => Source::File,
+            None => Source::Own,
+        };
+        let subject = match self.command {
+            Change::Create(_) => Subject::Founding,
+            Change::Apply(_) => Subject::Newcomers,
+            Change::Count(_) => Subject::NamedMembers,
+            _ => Subject::Other,
+        };
+        Invocation {
+            source,
+            subject,
+            flags: Consent { fingerprint, is_forced: flags.is_forced() },
+            is_dry: self.is_dry,
+            is_scripted: matches!(self.command, Change::Apply(apply) if apply.yes),
         }
-        if self.is_scripted() && deployment.may_lower_floor() {
-            bail!("this offer lowers your server's floor, so it needs your answer: leave out --yes");
-        }
-        if self.is_dry || may_ask || is_forced {
-            return Ok(Vec::new());
-        }
-        if deployment.gets_first_server() && !deployment.is_first {
-            bail!(
-                "the new server would count members that you have not accepted.\nNothing was changed. Use a terminal, \
-                 which shows them, or pass --force."
-            );
-        }
-        // An offer has its own question, which needs no terminal.
-        if self.sender.is_none() && self.has_foreign_removal(deployment) {
-            let members = deployment.names(&applied.beyond(next, Kind::Client));
-            bail!(
-                "this {REMOVES_COUNTED}: {members}\nNothing was changed. Use a terminal, or remove them yourself \
-                 first, with zipnet deployment remove."
-            );
-        }
-        Ok(Vec::new())
     }
 
     /// Saves, installs and restarts, and prints the steps that remain.

@@ -1,6 +1,6 @@
 //! `zipnet deployment check`: says what differs from the description, and what is left to do.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use zipnet_facts::variable::{ADVERTISE, BOOTSTRAP, COMMITTEE_SECRET_FILE, LISTEN, SECRET_FILE};
 
@@ -11,9 +11,11 @@ use crate::deployment::files::node_folder::read_secret;
 use crate::deployment::files::report::Verdict;
 use crate::deployment::rules::description::file;
 use crate::deployment::rules::group;
+use crate::deployment::rules::local::NodeFolder;
 use crate::deployment::rules::node::{Kind, port};
 use crate::deployment::rules::plan::{self, progress};
 use crate::error::{CANNOT_TELL, Outcome};
+use crate::shell::word;
 use crate::system::Host;
 use crate::writes::Files;
 
@@ -62,6 +64,10 @@ pub(crate) async fn run(host: &Host, arguments: &Arguments) -> Outcome {
             &["zipnet deployment apply ."],
         );
     }
+    let can_be_wiped = |folder: &NodeFolder| {
+        let is_awaited = folder.peer.is_some_and(|peer| applied.is_published(peer));
+        !is_awaited && !answering.contains(&folder.name) && Site::find(files, folder).is_some()
+    };
     for folder in folders.iter() {
         if folder.kind <= last_asked && folder.is_active() && !answering.contains(&folder.name) {
             report.silent(&folder.name);
@@ -103,6 +109,12 @@ pub(crate) async fn run(host: &Host, arguments: &Arguments) -> Outcome {
         }
         if folder.is_removed && folder.file(SECRET_FILE).is_some_and(|secret| !files.exists(secret)) {
             report.note(&folder.name, "is removed, and has no secret here: delete its folder");
+        } else if folder.is_removed && folder.kind == Kind::Server && can_be_wiped(folder) {
+            let text = format!(
+                "Retire {}, which has stopped. Pass --force once it has left the committee:",
+                folder.name
+            );
+            report.step(&text, &[&format!("zipnet deployment retire . {}", word(Path::new(&folder.name)))]);
         } else if folder.is_removed {
             report.note(&folder.name, "is removed: once it has left and is wiped, delete its folder");
         } else if folder.kind == Kind::Server

@@ -14,7 +14,7 @@ pub(super) fn ask(host: &Host, context: &str, question: &str) -> Result<bool, Cl
     loop {
         host.to_stdout(&format!("{question} Type yes or no:\n"));
         let Some(answer) = host.read_answer().context("failed to read the answer")? else {
-            bail!("nothing was changed, because there was no answer. In a script, pass --yes");
+            bail!("nothing was changed, because there was no answer. Use a terminal, or pass --yes");
         };
         match answer.trim().to_lowercase().as_str() {
             "y" | "yes" => return Ok(true),

@@ -85,7 +85,7 @@ fn nodes(before: &Description, after: &Description) -> Vec<String> {
 
     for old in after.replaced_servers().into_iter().filter(|old| !before.replaced_servers().contains(old)) {
         lines.push(format!(
-            "removes {} without asking again, once that statement is published and the server has left",
+            "removes {} without asking again, once that statement is published. A server waits until it has left",
             after.name(old)
         ));
     }
