@@ -196,6 +196,11 @@ pub trait Nodes {
     fn is_in_use(&self, state: &Path) -> bool;
 }
 
+/// Takes a missing file for a success.
+pub fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|reason| if reason.kind() == ErrorKind::NotFound { Ok(()) } else { Err(reason) })
+}
+
 impl dyn System {
     /// Whether anything is at a path.
     pub fn exists(&self, path: &Path) -> bool {

@@ -36,7 +36,8 @@ pub fn read_key(host: &Host, path: &Path) -> Result<Identity, CliError> {
 
 /// One line for each entry that is removed or added.
 pub fn changes(old: &Declaration, new: &Declaration) -> Vec<String> {
-    let (old, new) = (entries(old), entries(new));
+    let old = entries(old);
+    let new = entries(new);
     let only_in = |one: &BTreeMap<String, String>, other: &BTreeMap<String, String>, sign: char| {
         let differing = one.iter().filter(|(exact, _)| !other.contains_key(*exact));
         differing.map(|(_, shown)| format!("{sign} {shown}")).collect::<Vec<_>>()

@@ -28,7 +28,8 @@ fn floors_with(descriptor: &Descriptor, participants: &str) -> String {
     let Descriptor { operators, min_servers, .. } = descriptor;
     let servers =
         min_servers.map_or_else(|| "the pinned servers".to_owned(), |floor| format!("{floor} servers"));
-    let (least, all) = (operators.min_operators(), operators.statements().len());
+    let least = operators.min_operators();
+    let all = operators.statements().len();
     format!("{participants} participants, {servers}, {least} of {all} operators")
 }
 
@@ -78,7 +79,9 @@ fn rows_with(descriptor: &Descriptor, participants: &str) -> Vec<String> {
     let Descriptor { universe, params, archives, .. } = descriptor;
     let rounds = match params.code() {
         None => {
-            let (count, size, tag) = (params.num_slots(), params.slot_bytes(), params.tag_len());
+            let count = params.num_slots();
+            let size = params.slot_bytes();
+            let tag = params.tag_len();
             format!("{count} slots of {size} bytes, including a {tag}-byte tag")
         }
         Some(code) => {

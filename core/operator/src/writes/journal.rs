@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::Changes;
 use crate::error::{CliError, Context as _, bail};
 use crate::progress::progress;
-use crate::system::{Host, Mode, Move};
+use crate::system::{Host, Mode, Move, unless_missing};
 
 const BEGUN: &str = ".zipnet-begun";
 const COMMITTED: &str = ".zipnet-committed";
@@ -192,10 +192,6 @@ impl Journal<'_> {
     fn sync(&self, paths: Vec<PathBuf>) -> Result<(), CliError> {
         self.host.disk().sync(self.root, &paths).path_context("failed to sync", self.root)
     }
-}
-
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|reason| if reason.kind() == ErrorKind::NotFound { Ok(()) } else { Err(reason) })
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use std::any::Any;
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, Write as _};
 use std::os::unix::fs::{
     DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, fchown,
 };
@@ -12,7 +12,7 @@ use std::{iter, thread};
 
 use zipnet_input::FILE_BYTES_MAX;
 use zipnet_operator::error::{CliError, Context as _};
-use zipnet_operator::system::{Disk, Entry, Mode, Move};
+use zipnet_operator::system::{Disk, Entry, Mode, Move, unless_missing};
 use zipnet_transport::file_lock::FileLock;
 use zipnet_transport::folder;
 
@@ -115,8 +115,4 @@ impl Disk for FileSystem {
         })?;
         Ok(Box::new(lock))
     }
-}
-
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
-    result.or_else(|reason| if reason.kind() == ErrorKind::NotFound { Ok(()) } else { Err(reason) })
 }

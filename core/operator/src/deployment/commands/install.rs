@@ -162,7 +162,8 @@ fn install_last_offers(deployment: &Deployment) -> Result<(), CliError> {
 /// The folders that differ from what this machine has installed, each with the difference.
 pub(crate) fn outdated(deployment: &Deployment) -> Vec<(String, String)> {
     let compare = |folder: &NodeFolder| -> Result<Option<&str>, CliError> {
-        let (source, mut machine) = (source(deployment, folder)?, Machine::read(deployment.host()));
+        let source = source(deployment, folder)?;
+        let mut machine = Machine::read(deployment.host());
         let service = machine.service(&source, None)?;
         let decision = machine.prepare(&source, &service)?;
         Ok(if decision.difference.effect != Effect::None {

@@ -156,7 +156,8 @@ fn sign(host: &Host, key: &Path, instance: &str, server: &Node) -> Result<Statem
     if !host.exists(key) {
         host.create_secret(key, fresh_secret(host).as_bytes()).path_context("failed to create", key)?;
     }
-    let (identity, copy) = (read_key(host, key)?, last_statement_path(key));
+    let identity = read_key(host, key)?;
+    let copy = last_statement_path(key);
     let mut declares = Declaration {
         instance: instance.to_owned(),
         sequence: 1,

@@ -57,7 +57,8 @@ pub(crate) fn identity(peer: Option<PeerId>, settings: &EnvFile) -> Option<Strin
 
 impl Source {
     pub(crate) fn read(host: &Host, folder: &Path, kind: Option<Kind>) -> Result<Self, CliError> {
-        let (files, path) = (Files::new(host, folder), folder.join(SETTINGS));
+        let files = Files::new(host, folder);
+        let path = folder.join(SETTINGS);
         let Some(settings) = node_folder::read_settings(&files, Path::new(SETTINGS))? else {
             bail!("{} is missing: pass the folder of one node", path.display());
         };
