@@ -1,8 +1,8 @@
-//! File helpers of both tools: atomic replacement, and secret files.
+//! Replaces files atomically.
 
 use std::fs::{self, Metadata, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use zipnet_input::Replacement;
@@ -52,18 +52,6 @@ fn put_beside(path: &Path, content: &[u8], earlier: Option<&Metadata>) -> io::Re
     })
 }
 
-/// Writes a secret to a new file that only its owner can read.
-///
-/// # Errors
-/// If the file exists, in which case it is kept, or cannot be written, in which case it is removed.
-pub(crate) fn create_secret(path: &Path, content: &[u8]) -> io::Result<()> {
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
-    file.write_all(content).and_then(|()| file.sync_all()).inspect_err(|_| {
-        // The write error is the one to report.
-        drop(fs::remove_file(path));
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::Permissions;
@@ -97,9 +85,9 @@ mod tests {
     fn a_secret_is_written_once_and_for_its_owner() {
         let scratch = tempfile::tempdir().unwrap();
         let path = scratch.path().join("key");
-        create_secret(&path, b"first").unwrap();
+        crate::tool::system::host().create_secret(&path, b"first").unwrap();
         assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        let refused = create_secret(&path, b"second").expect_err("it is there");
+        let refused = crate::tool::system::host().create_secret(&path, b"second").expect_err("it is there");
         assert_eq!(refused.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(fs::read(&path).unwrap(), b"first");
     }

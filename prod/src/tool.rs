@@ -3,14 +3,13 @@
 //! Each subcommand has a module of its name, with its arguments in `Arguments` and its action in `run`:
 //!
 //! - `join`: a member's client and page
-//! - `inspect`: read-only queries of a running node
-//! - `control`: requests that change a running node
+//! - `inspect`: the rounds of a running node
+//! - `control`: a message for a running client
 //! - `state`: backing up, restoring and wiping a state folder
 //! - `records`: reading, archiving and verifying what an instance broadcasts
-//! - `descriptor`: the signed files that set up an instance
 //! - `testnet`: a whole instance on this machine
 //! - `audit` and `compat` stand alone
-//! - `operator`: `zipnet deployment` and most commands that control a node, which are in [`zipnet_operator`]
+//! - `operator`: `zipnet deployment`, `zipnet descriptor` and most commands for a running node, which are in [`zipnet_operator`]
 //!
 //! No two of them import each other in a circle. They share `system`, which is this machine, `node`, which finds a running
 //! node, `memberships`, which finds a user's member folders, and the small modules that are left. `help` lists them by
@@ -22,19 +21,16 @@ use std::process;
 use clap::CommandFactory as _;
 use zipnet_facts::ExitCode;
 use zipnet_operator::error::{CliError, Outcome};
-use zipnet_operator::secret::fresh_secret;
 use zipnet_process::flags::{self, Output};
 use zipnet_process::process::print_about;
 use zipnet_process::terminal;
 use zipnet_transport::environment;
 
-use self::system::host;
 use crate::report;
 
 mod audit;
 mod compat;
 mod control;
-mod descriptor;
 mod examples;
 mod help;
 mod inspect;
@@ -47,7 +43,7 @@ mod proxy;
 mod records;
 mod signals;
 mod state;
-mod system;
+pub(crate) mod system;
 mod testnet;
 
 const HELP_WIDTH_MAX: usize = 110;
@@ -68,7 +64,7 @@ const EXIT_CODES: &str = "zipnet help COMMAND explains a command.\n\nSelect a ru
     max_term_width = HELP_WIDTH_MAX
 )]
 enum Command {
-    Join(join::Arguments),
+    Join(zipnet_operator::member::Arguments),
     Publish(control::publish::Arguments),
     Tail(records::tail::Arguments),
     Local(testnet::local::Arguments),
@@ -76,19 +72,9 @@ enum Command {
     Bench(testnet::bench::Command),
     #[command(flatten)]
     Operator(zipnet_operator::Command),
-    #[command(subcommand)]
-    Descriptor(descriptor::Command),
-    /// Print a new random secret of 64 hexadecimal digits.
-    Keys,
     Compat(compat::Arguments),
-    Status(inspect::status::Arguments),
-    Health(inspect::health::Arguments),
-    Nodes(inspect::nodes::Arguments),
-    Members(inspect::members::Arguments),
     Rounds(inspect::rounds::Arguments),
     Parts(inspect::parts::Arguments),
-    Plan(inspect::plan::Arguments),
-    Refuse(control::refuse::Arguments),
     Backup(state::backup::Arguments),
     Restore(state::restore::Arguments),
     Wipe(state::wipe::Arguments),
@@ -140,20 +126,9 @@ async fn run(chosen: &Command, environment: &BTreeMap<String, String>) -> Outcom
         Command::Local(arguments) => testnet::local::run(arguments, environment).await,
         Command::Bench(command) => testnet::bench::run(command, environment).await,
         Command::Operator(command) => operator::run(command, environment).await,
-        Command::Descriptor(command) => descriptor::run(command, environment).await,
-        Command::Keys => {
-            terminal::to_stdout(&fresh_secret(&host()));
-            Ok(0)
-        }
         Command::Compat(arguments) => compat::run(arguments).await,
-        Command::Status(arguments) => inspect::status::run(arguments, environment).await,
-        Command::Health(arguments) => inspect::health::run(arguments, environment).await,
-        Command::Nodes(arguments) => inspect::nodes::run(arguments, environment).await,
-        Command::Members(arguments) => inspect::members::run(arguments, environment).await,
         Command::Rounds(arguments) => inspect::rounds::run(arguments, environment).await,
         Command::Parts(arguments) => inspect::parts::run(arguments, environment).await,
-        Command::Plan(arguments) => inspect::plan::run(arguments, environment).await,
-        Command::Refuse(arguments) => control::refuse::run(arguments, environment).await,
         Command::Backup(arguments) => state::backup::run(arguments, environment),
         Command::Restore(arguments) => state::restore::run(arguments),
         Command::Wipe(arguments) => state::wipe::run(arguments),

@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command};
-use zipnet_facts::Variable;
-use zipnet_facts::duration::Ambiguity;
+use zipnet_core::types::id::Role;
+use zipnet_facts::duration::{Ambiguity, Invalid, parse_lenient};
+use zipnet_facts::{VARIABLES, Variable};
+use zipnet_link::config::{PeerAddress, parse_peer_addresses};
 
 /// The longest time that a flag takes.
 const TIME_MAX: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -93,6 +95,38 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     }
     let time = zipnet_link::config::parse_duration(text).filter(|time| *time <= TIME_MAX);
     time.ok_or_else(|| "expected a duration like 500ms, 60s, 2m or 7d, up to 365d".to_owned())
+}
+
+/// The variables that a role reads.
+pub fn variables(role: Role) -> impl Iterator<Item = &'static Variable> {
+    VARIABLES.iter().filter(move |variable| variable.roles.contains(&role))
+}
+
+/// Like [`duration`], without its upper limit.
+///
+/// # Errors
+/// If it is no duration.
+pub fn long_duration(text: &str) -> Result<Duration, String> {
+    match parse_lenient(text) {
+        Ok((time, None)) => Ok(time),
+        Ok((_, Some(ambiguity))) => Err(format!("it is ambiguous: {}", ambiguity.advice())),
+        Err(Invalid::NoNumber | Invalid::NoUnit | Invalid::WrongUnit) => {
+            Err("expected a duration like 60s, 2m, 12h or 7d".to_owned())
+        }
+        Err(Invalid::TooPrecise) => Err("the duration has too many decimal places".to_owned()),
+        Err(Invalid::TooLong) => Err("the duration is too long".to_owned()),
+    }
+}
+
+/// One value of a flag with a list of peers. As an alias, it keeps clap from taking the list for several values.
+pub type Peers = Vec<PeerAddress>;
+
+/// Parses a list of peers as a node parses its variables.
+///
+/// # Errors
+/// The expected form.
+pub fn peers(text: &str) -> Result<Peers, String> {
+    parse_peer_addresses(text).map_err(|form| format!("write {form}"))
 }
 
 /// The flag of a command that does not store its choice.

@@ -41,12 +41,6 @@ impl Answer {
     pub fn wrong(sentence: &str) -> Self {
         Self { status: 400, ..Self::json(&json!({ "error": sentence })) }
     }
-
-    /// The node has ended, and its process has yet to.
-    #[must_use]
-    pub fn gone() -> Self {
-        Self { status: 503, body: "the node has stopped\n".to_owned() }
-    }
 }
 
 /// What a node took from its deployment when it started. None of it is secret.

@@ -2,6 +2,7 @@
 
 pub(crate) mod approve;
 pub(crate) mod leave;
+pub(crate) mod refuse;
 pub(crate) mod retire;
 pub(crate) mod stop;
 pub(crate) mod transfer_leadership;

@@ -1,21 +1,24 @@
-//! Reads, compares and describes descriptors and statements.
+//! Reads, compares and describes descriptors and statements. `commands` has `zipnet descriptor`.
 
 pub mod adoption;
 pub mod changes;
 pub mod client_settings;
+pub(crate) mod commands;
+pub(crate) mod comparison;
 pub mod settings;
 pub mod statements;
 pub mod summary;
 
 use std::path::Path;
 
+use zipnet_core::signatures::descriptor::Operators;
 use zipnet_core::types::id::Digest;
 use zipnet_facts::pasted;
 use zipnet_link::config::descriptor::{Descriptor, Unreadable};
 use zipnet_link::config::parse_peer;
 
 use crate::error::{CliError, Context as _, bail};
-pub(crate) use crate::file_names::DESCRIPTOR as FILE;
+pub use crate::file_names::DESCRIPTOR as FILE;
 use crate::system::Host;
 
 /// The flag `--fingerprint`.
@@ -46,4 +49,10 @@ pub fn read<T>(host: &Host, path: &Path, parse: fn(&str) -> Result<T, Unreadable
         );
     }
     parse(&text).path_context("failed to read", path)
+}
+
+/// The operators of a descriptor that pins enough servers.
+pub fn operators(host: &Host, path: &Path) -> Result<Operators, CliError> {
+    let descriptor = read(host, path, Descriptor::parse)?;
+    summary::unusable(&descriptor).map_or_else(|| Ok(descriptor.operators), |reason| Err(reason.into()))
 }

@@ -4,8 +4,10 @@
 //! so that a simulation can run them.
 //!
 //! - `deployment`: `zipnet init` and `zipnet deployment`
-//! - `control`: the commands that control a running node, which they reach through [`node`]
-//! - [`descriptor`], [`writes`] and the small modules: what these share with the other commands of `zipnet`
+//! - [`inspect`] and `control`: the commands that ask and control a running node, which they reach through [`node`]
+//! - [`descriptor`]: `zipnet descriptor`, and the documents that it signs
+//! - [`member`]: the arguments of `zipnet join`, and what it accepts
+//! - [`writes`] and the small modules: what these share with the other commands of `zipnet`
 
 #![forbid(unsafe_code)]
 
@@ -15,6 +17,8 @@ pub mod descriptor;
 pub mod error;
 pub mod file_names;
 pub mod folder_version;
+pub mod inspect;
+pub mod member;
 pub mod node;
 pub mod parameters;
 mod progress;
@@ -47,6 +51,16 @@ pub enum Command {
     Init(deployment::init::Arguments),
     #[command(subcommand)]
     Deployment(deployment::Command),
+    #[command(subcommand)]
+    Descriptor(descriptor::commands::Command),
+    /// Print a new random secret of 64 hexadecimal digits.
+    Keys,
+    Status(inspect::status::Arguments),
+    Health(inspect::health::Arguments),
+    Nodes(inspect::nodes::Arguments),
+    Members(inspect::members::Arguments),
+    Plan(inspect::plan::Arguments),
+    Refuse(control::refuse::Arguments),
     Wait(wait::Arguments),
     Stop(stop::Arguments),
     Leave(leave::Arguments),
@@ -66,6 +80,17 @@ impl Command {
         match self {
             Self::Init(arguments) => deployment::init::run(host, arguments, environment),
             Self::Deployment(command) => deployment::run(host, tools, command, environment).await,
+            Self::Descriptor(command) => descriptor::commands::run(host, tools, command, environment).await,
+            Self::Keys => {
+                host.to_stdout(&secret::fresh_secret(host));
+                Ok(0)
+            }
+            Self::Status(arguments) => inspect::status::run(host, tools, arguments).await,
+            Self::Health(arguments) => inspect::health::run(host, tools, arguments).await,
+            Self::Nodes(arguments) => inspect::nodes::run(host, tools, arguments).await,
+            Self::Members(arguments) => inspect::members::run(host, tools, arguments).await,
+            Self::Plan(arguments) => inspect::plan::run(host, tools, arguments).await,
+            Self::Refuse(arguments) => control::refuse::run(host, tools, arguments).await,
             Self::Wait(arguments) => wait::run(host, tools, arguments).await,
             Self::Stop(arguments) => stop::run(host, tools, arguments).await,
             Self::Leave(arguments) => leave::run(host, tools, arguments).await,

@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{Either, LocalBoxFuture, select};
 use zipnet_core::types::time::Time;
 use zipnet_link::admin::Answer;
 
@@ -113,6 +114,10 @@ pub trait Disk {
 
     /// Keeps other commands out of a folder until the result is dropped.
     fn lock(&self, folder: &Path) -> Result<Box<dyn Any>, CliError>;
+    /// Like [`Self::lock`], but waits for another command.
+    fn await_lock(&self, folder: &Path) -> io::Result<Box<dyn Any>>;
+    /// Lets anybody read a file or a folder.
+    fn make_public(&self, path: &Path) -> io::Result<()>;
 }
 
 /// A file and its new path.
@@ -129,6 +134,18 @@ pub trait Terminal {
     /// Prints a result.
     fn to_stdout(&self, text: &str);
 
+    /// Prints a document or JSON, with its control characters.
+    fn raw_to_stdout(&self, text: &str) {
+        self.to_stdout(text);
+    }
+    /// The width of the terminal that shows the results. A pipe or a file has none.
+    fn columns(&self) -> Option<u16> {
+        None
+    }
+    /// The text with its long lines wrapped to that width.
+    fn fitted(&self, text: &str) -> String {
+        text.to_owned()
+    }
     /// Prints a diagnostic as a line.
     fn to_stderr(&self, text: &str);
 
@@ -217,10 +234,26 @@ impl dyn System {
         Ok(zipnet_facts::text::decode(&self.disk().read(path)?)?.into_owned())
     }
 
-    /// Writes a secret durably to a new file, which only its owner can read.
+    /// The result of a future, or `None` if it takes longer.
+    pub async fn timeout<T>(&self, within: Duration, future: impl Future<Output = T>) -> Option<T> {
+        match select(pin!(future), self.sleep(within)).await {
+            Either::Left((result, _)) => Some(result),
+            Either::Right(_) => None,
+        }
+    }
+
+    /// Returns once a condition holds, which it tests at this interval.
+    pub(crate) async fn until(&self, interval: Duration, holds: impl Fn() -> bool) {
+        while !holds() {
+            self.sleep(interval).await;
+        }
+    }
+
+    /// Writes a secret durably to a new file, which only its owner can read. After an error, there is no new file.
     pub fn create_secret(&self, path: &Path, content: &[u8]) -> io::Result<()> {
         self.disk().create(path, content, Mode::Secret, None)?;
-        self.sync_entry(path)
+        // The first error is the one to report.
+        self.sync_entry(path).inspect_err(|_| drop(self.disk().remove(path)))
     }
 
     /// Makes a file or folder durable, with its name.

@@ -2,10 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::descriptor::statements::Key;
-use crate::error::CliError;
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_core::types::id::PeerId;
+use zipnet_link::config::{Config, ProxyChoice};
+use zipnet_link::control::{Exit, Handle};
+use zipnet_link::event::Event;
+
+use crate::error::{CliError, Outcome};
 use crate::node::arguments::{NodeFlags, Query};
 use crate::node::{NotFound, Target};
 use crate::system::Pending;
@@ -21,28 +27,39 @@ pub trait Tools {
     /// Deletes what a node has written in its state folder.
     fn wipe<'a>(&'a self, state: &'a Path) -> Pending<'a, Result<(), CliError>>;
 
-    /// Sends a statement to the instance, and then writes the instance's statements into the descriptor.
-    fn publish<'a>(&'a self, publication: Publication<'a>) -> Pending<'a, Result<(), CliError>>;
-
+    /// The proxy for the values of the flag `--proxy`. `folder` has the key with which the command dials.
+    fn choose_proxy(
+        &self,
+        flags: &BTreeMap<String, String>,
+        folder: Option<&Path>,
+    ) -> Result<ProxyChoice, CliError>;
+    /// Starts a reader with a temporary identity, through which this statement is to be sent.
+    fn start_reader(
+        &self,
+        config: Config,
+        statement: &Statement,
+        observer: Observer,
+    ) -> Result<Box<dyn Reader>, CliError>;
+    /// Prints what `look` returns again and again, until the operator ends that.
+    fn watch<'a>(&'a self, interval: Duration, is_json: bool, look: &'a Look<'a>) -> Pending<'a, Outcome>;
     /// Notes that the account has a member's identity for this instance in `folder`, and warns if it has another.
     fn remember_member(&self, instance: &str, folder: &Path);
 }
 
-/// A statement to publish.
-#[derive(Debug)]
-pub struct Publication<'a> {
-    /// Its file.
-    pub statement: &'a Path,
-    /// The file of the instance's descriptor.
-    pub descriptor: &'a Path,
-    /// The file of a listed secret, for a private instance.
-    pub secret_file: Option<PathBuf>,
-    /// The values of the flag `--proxy`.
-    pub proxy: &'a BTreeMap<String, String>,
-    /// Whether it is published even if it stops all rounds.
-    pub is_forced: bool,
-    /// The timeout.
-    pub within: Duration,
-    /// The operator's key, to sign its history with.
-    pub key: Option<&'a Key>,
+/// Takes each event of a node, and must not block.
+pub type Observer = Arc<dyn Fn(&Event) + Send + Sync>;
+
+/// Makes a report about a node.
+pub type Look<'a> = dyn Fn() -> Pending<'a, Result<String, NotFound>> + 'a;
+
+/// A reader that runs within a command.
+pub trait Reader {
+    /// Controls it.
+    fn handle(&self) -> &Handle;
+    /// Whether a server proves its identity at an address. The dial takes the reader's proxy.
+    fn reaches<'a>(&'a self, server: PeerId, address: &'a str) -> Pending<'a, bool>;
+    /// Why its proxy could not be used, if that is so.
+    fn proxy_failure(&self) -> Option<String>;
+    /// Waits until it has ended. Call this only once.
+    fn exit(&self) -> Pending<'_, Result<Exit, CliError>>;
 }

@@ -44,3 +44,8 @@ pub fn fill(text: &str, first: &str, others: &str) -> String {
     let options = Options::new(COLUMNS).initial_indent(first).subsequent_indent(others).break_words(false);
     textwrap::fill(text, options.word_splitter(WordSplitter::NoHyphenation))
 }
+
+/// Prints a paragraph, and an empty line after it.
+pub fn say(host: &Host, paragraph: &str) {
+    host.to_stdout(&format!("{}\n\n", fill(paragraph, "", "")));
+}

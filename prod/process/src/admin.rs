@@ -117,7 +117,9 @@ pub(crate) fn routes(observed: Observed, refusals: Option<Refusals>) -> Router {
 async fn order(State(state): State<AdminState>, uri: Uri) -> Response {
     let handle = state.observed.handle;
     let route = uri.path_and_query().map_or("", |route| route.as_str());
-    let answer = orders::carry_out(&handle, route, tokio::time::sleep, &Strict).await;
+    let Some(answer) = orders::carry_out(&handle, route, tokio::time::sleep, &Strict).await else {
+        return gone();
+    };
     if orders::leaves(route, &answer) {
         drop(tokio::spawn(orders::stop_once_retired(handle, tokio::time::sleep)));
     }
@@ -126,9 +128,6 @@ async fn order(State(state): State<AdminState>, uri: Uri) -> Response {
 
 fn respond(Answer { status, body }: Answer) -> Response {
     let status = StatusCode::from_u16(status).expect("the node has chosen it");
-    if status == StatusCode::SERVICE_UNAVAILABLE {
-        return gone();
-    }
     (status, [(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 

@@ -7,11 +7,10 @@ use clap::builder::PossibleValuesParser;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, ArgMatches, Args as _, Command, FromArgMatches, Subcommand as _};
 use zipnet_core::types::id::Role;
-use zipnet_facts::duration::{Invalid, parse_lenient};
 use zipnet_facts::variable::Holds;
-use zipnet_facts::{ExitCode, VARIABLES, Variable, pasted};
-pub use zipnet_flags::{Output, argument, duration};
-use zipnet_link::config::{PeerAddress, is_harmless, is_plain_name, parse_peer_addresses};
+use zipnet_facts::{ExitCode, pasted};
+pub use zipnet_flags::{Output, Peers, argument, duration, long_duration, peers, variables};
+use zipnet_link::config::{is_harmless, is_plain_name};
 
 use crate::terminal;
 
@@ -23,11 +22,6 @@ fn after_help() -> String {
          highest first: flags, variables, the --config file, systemd credentials.\n\nExit codes:{}",
         ExitCode::ALL.iter().map(code).collect::<String>()
     )
-}
-
-/// The variables that a role reads.
-pub fn variables(role: Role) -> impl Iterator<Item = &'static Variable> {
-    VARIABLES.iter().filter(move |variable| variable.roles.contains(&role))
 }
 
 /// The whole command line of a node.
@@ -255,33 +249,6 @@ fn is_word(given: &str) -> bool {
 #[must_use]
 pub fn binary(role: Role) -> String {
     format!("zipnet-{}", role.name())
-}
-
-/// Like [`duration`], without its upper limit.
-///
-/// # Errors
-/// If it is no duration.
-pub fn long_duration(text: &str) -> Result<Duration, String> {
-    match parse_lenient(text) {
-        Ok((time, None)) => Ok(time),
-        Ok((_, Some(ambiguity))) => Err(format!("it is ambiguous: {}", ambiguity.advice())),
-        Err(Invalid::NoNumber | Invalid::NoUnit | Invalid::WrongUnit) => {
-            Err("expected a duration like 60s, 2m, 12h or 7d".to_owned())
-        }
-        Err(Invalid::TooPrecise) => Err("the duration has too many decimal places".to_owned()),
-        Err(Invalid::TooLong) => Err("the duration is too long".to_owned()),
-    }
-}
-
-/// One value of a flag with a list of peers. As an alias, it keeps clap from taking the list for several values.
-pub type Peers = Vec<PeerAddress>;
-
-/// Parses a list of peers as a node parses its variables.
-///
-/// # Errors
-/// The expected form.
-pub fn peers(text: &str) -> Result<Peers, String> {
-    parse_peer_addresses(text).map_err(|form| format!("write {form}"))
 }
 
 #[cfg(test)]

@@ -20,7 +20,6 @@ use tokio::net::TcpListener;
 use tokio::task::AbortHandle;
 use zipnet_core::types::id::PeerId;
 use zipnet_core::types::time::Time;
-use zipnet_link::config::parse_peer;
 use zipnet_link::control::Handle;
 use zipnet_link::event::Event;
 use zipnet_link::status::{Nodes, Status, View};
@@ -211,20 +210,11 @@ async fn plan(
     RawQuery(query): RawQuery,
 ) -> Response {
     let Some((view, _)) = observed.status().await else { return gone() };
-    // The status page shows only a prefix of the aggregator's peer id.
-    let aggregator =
-        view.common().aggregator.filter(|known| peer.len() >= 10 && known.to_string().starts_with(&peer));
-    let Some(peer) = parse_peer(&peer).or(aggregator) else {
-        return (StatusCode::BAD_REQUEST, "invalid peer id\n").into_response();
-    };
-    let step = match step.as_str() {
-        "stop" => Step::Stop(peer),
-        "replace-disk" => Step::ReplaceDisk(peer),
-        "remove" => Step::Remove(peer),
-        "add" => Step::Add,
-        _ => {
-            return (StatusCode::NOT_FOUND, "no such step: stop, replace-disk, remove or add\n")
-                .into_response();
+    let step = match Step::of_path(&view, &step, &peer) {
+        Ok(step) => step,
+        Err(invalid) => {
+            let status = StatusCode::from_u16(invalid.status).expect("the node has chosen it");
+            return (status, invalid.body).into_response();
         }
     };
     let plan = Plan::of(&view, step);

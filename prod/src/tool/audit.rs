@@ -19,7 +19,8 @@ use zipnet_reports::audit::{Audit, Expected, Input, extract, need_simulation};
 use zipnet_reports_format::Exit;
 
 use self::inputs::Inputs;
-use super::descriptor;
+use super::system::host;
+use zipnet_operator::descriptor;
 
 /// Check that the audit logs of an instance are intact and complete, and show no violation of the protocol; works
 /// offline.
@@ -89,7 +90,8 @@ fn expected(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Re
         relay_logs: !arguments.no_relay_logs,
     };
     if let Some(path) = &arguments.descriptor {
-        let descriptor = descriptor::read(path, Descriptor::parse).exit_code(Exit::Configuration.code())?;
+        let descriptor =
+            descriptor::read(&host(), path, Descriptor::parse).exit_code(Exit::Configuration.code())?;
         expected.servers.extend(descriptor.operators.pins(&BTreeSet::new()).servers);
         expected.min_participants = expected.min_participants.max(descriptor.min_participants);
     }

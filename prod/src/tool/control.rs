@@ -1,4 +1,3 @@
-//! The commands that change a running node, through the admin socket in its state folder.
+//! `zipnet publish`, which reaches a client through the admin socket in its state folder.
 
 pub(super) mod publish;
-pub(super) mod refuse;

@@ -1,10 +1,4 @@
-//! The commands that query a running node and change nothing. `watch` implements their `--watch` flag.
+//! The commands that print a running node's rounds.
 
-pub(super) mod health;
-pub(super) mod members;
-pub(super) mod nodes;
 pub(super) mod parts;
-pub(super) mod plan;
 pub(super) mod rounds;
-pub(super) mod status;
-mod watch;

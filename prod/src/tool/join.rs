@@ -2,16 +2,14 @@
 //!
 //! The library decides everything about rounds. `session` runs its publisher and reader, `board` holds what the page
 //! shows, `page` serves it, and `memory` keeps its messages for the `period` that `keep` sets.
-//! `resume` finds the member's `folder` without a descriptor, and repeats the `options` in its advice. `consent` guards
-//! the descriptor in it, and `upgrade` converts the folders of earlier releases. `settings` and `proxy` configure the
-//! client, and `service` installs the command for systemd.
+//! `resume` finds the member's `folder` without a descriptor, and `upgrade` converts the folders of earlier releases.
+//! `settings` and `proxy` configure the client, and `service` installs the command for systemd. The arguments, and the
+//! consent to a descriptor, are in [`zipnet_operator::member`].
 
 mod board;
-mod consent;
 mod folder;
 mod keep;
 mod memory;
-mod options;
 pub(super) mod page;
 mod period;
 mod proxy;
@@ -24,84 +22,30 @@ mod upgrade;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use clap::value_parser;
-use zipnet_core::types::instance::{Instance, InstanceError};
 use zipnet_facts::duration::canonical;
-use zipnet_facts::pasted;
-use zipnet_flags::table::Values;
 use zipnet_link::config::descriptor::Descriptor;
-use zipnet_operator::descriptor::Fingerprint;
 use zipnet_operator::descriptor::summary::announcement;
 use zipnet_operator::error::{CliError, Context as _, Outcome, bail};
+use zipnet_operator::member::settings::Settings;
+use zipnet_operator::member::{Arguments, consent};
 use zipnet_operator::shell::word;
-use zipnet_operator::words::{DISCARDS, fill, warn};
-use zipnet_operator::{check_destination, member_request};
-use zipnet_process::{core_dumps, flags, terminal};
+use zipnet_operator::words::{self, DISCARDS, warn};
+use zipnet_operator::{check_destination, descriptor, member_request};
+use zipnet_process::{core_dumps, terminal};
 
 pub(super) use self::board::Membership;
 use self::folder::MemberFolder;
 use self::memory::Memory;
-use self::options::Options;
 use self::page::Page;
-use self::proxy::{MemberProxy, StoredProxyFlag};
+use self::proxy::MemberProxy;
 pub(super) use self::reading::member_access;
-use self::settings::Settings;
 use super::control::publish::warn_of_remote_use;
 use super::memberships::location::Locations;
 use super::memberships::{self, KnownMembership};
-use super::{descriptor, signals};
+use super::signals;
 use crate::files;
 use crate::tool::system::host;
-
-/// Run a member's client, and serve a local web page for reading and publishing messages.
-#[derive(clap::Args)]
-#[command(
-    after_help = "Once you have joined one instance, `zipnet join` alone starts it. If it runs already, this \
-        prints the address of its page. Keep it running: a member who leaves soon after writing can be \
-        identified as the author."
-)]
-pub(super) struct Arguments {
-    // It comes first, because the other fields take their values out of the parsed command line.
-    #[command(flatten)]
-    typed: Options,
-    /// The instance's descriptor, a file from its operators [default: that of your only membership]
-    descriptor: Option<PathBuf>,
-    #[command(flatten)]
-    fingerprint: Fingerprint,
-    /// For a founding member, before there is a descriptor: create the request, and exit.
-    #[arg(
-        long,
-        value_name = "NAME",
-        value_parser = instance_name,
-        conflicts_with_all = ["descriptor", "fingerprint", "install_service"]
-    )]
-    instance: Option<String>,
-    /// Write the request to this file, and exit. The operators know you by the file's name.
-    #[arg(long, value_name = "FILE", conflicts_with = "install_service")]
-    request_to: Option<PathBuf>,
-    /// Keep running in the background, as a systemd user service, or update that service.
-    #[arg(long)]
-    install_service: bool,
-    /// Where the secret is kept [default: ~/.local/state/zipnet/INSTANCE/member]
-    #[arg(long, value_name = "FOLDER")]
-    state_dir: Option<PathBuf>,
-    /// The page's port on 127.0.0.1 [default: any free port]
-    #[arg(long, value_parser = value_parser!(u16).range(1024..))]
-    port: Option<u16>,
-    /// How long a message may wait for its outcome.
-    #[arg(long, value_name = "TIME", value_parser = flags::duration, default_value = "1h")]
-    within: Duration,
-    /// How long the group's messages stay on this computer; 0s deletes them, and keeps none. The choice is stored,
-    /// and a running program follows it [default: the last choice, also for another instance, or 7d]
-    #[arg(long, value_name = "TIME", value_parser = flags::long_duration)]
-    keep: Option<Duration>,
-    #[command(flatten)]
-    proxy: Values<StoredProxyFlag>,
-    #[command(flatten)]
-    settings: Values<Settings>,
-}
 
 pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, String>) -> Outcome {
     let asked = signals::termination()?;
@@ -127,7 +71,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     let source = &source;
     let given = given.as_ref();
 
-    let descriptor = descriptor::read(source, Descriptor::parse)?;
+    let descriptor = descriptor::read(&host(), source, Descriptor::parse)?;
     let instance = descriptor.operators.instance().name();
     let locations = Locations::new(environment, instance);
     let path = locations.choose(given, Some(source))?;
@@ -136,7 +80,9 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     let is_known = |it: &KnownMembership| it.folder == memberships::resolved(&path);
     let is_own =
         memberships::all(environment).iter().any(is_known) || service::is_installed(&path, environment);
-    consent::check(&descriptor, source, (&path, is_own), expected)?;
+    // A folder that may have come with the descriptor has a copy, which is no consent.
+    let has_consented = is_own && memberships::owns(&path) && !upgrade::is_unconfirmed(&path);
+    consent::check(&host(), &descriptor, source, (&path, has_consented), expected)?;
     let period = keep::chosen(&path, period, environment)?;
 
     if copy.is_some() {
@@ -163,7 +109,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         keep::change(&path, period, environment).await?;
         return show_running(&path, &descriptor).await;
     }
-    let warnings = settings.check(&descriptor)?;
+    let warnings = settings::check(&settings, &descriptor)?;
     if locked.is_none() {
         service::stop(folder::read_identity(&path)?.1, environment).await?;
         locked = MemberFolder::lock(&path)?;
@@ -182,7 +128,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
     folder.keep(&descriptor)?;
     let (secret, peer) = folder.identity()?;
     locations.remember(&path);
-    let config = settings.config(&descriptor, &folder, &secret, &proxy.choice)?;
+    let config = settings::config(&settings, &descriptor, &folder, &secret, &proxy.choice)?;
     let membership = Membership::new(&descriptor, peer, config.payload_bytes());
     terminal::to_stdout(&format!("instance: {instance}\n{}\n\n", announcement(&descriptor)));
     match folder.write_request(&membership.request) {
@@ -202,7 +148,7 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         warnings.iter().for_each(|warning| warn(&host(), warning));
         // The service knows only the stored period.
         period.store(&path).path_context("failed to store the period in", &path)?;
-        let arguments = [service_arguments(arguments, &folder), settings.words()?].concat();
+        let arguments = [service_arguments(arguments, &folder), settings::words(&settings)?].concat();
         drop(folder);
         let unit = service::install(peer, &arguments, environment).await?;
         let advice = format!("see why with: journalctl --user --unit {unit}");
@@ -229,12 +175,6 @@ pub(super) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         ended = session::run(page, config, membership, memory, within, asked) => ended.map(|()| 0),
         never = folder.retry_page(&address), if !is_noted => match never {},
     }
-}
-
-/// Nodes refuse a name with invisible characters or surrounding spaces, so those come from pasting.
-fn instance_name(text: &str) -> Result<String, InstanceError> {
-    let visible = text.replace(|c: char| pasted::is_artifact(c) && !c.is_whitespace(), "");
-    Ok(Instance::new(visible.trim())?.name().to_owned())
 }
 
 /// Creates the member's secret if necessary, and its request, without connecting.
@@ -279,7 +219,9 @@ fn request(
 
 async fn show_running(path: &Path, descriptor: &Descriptor) -> Outcome {
     let address = folder::await_page(path).await?;
-    if folder::joined_with(path)?.is_none_or(|running| running.fingerprint() != descriptor.fingerprint()) {
+    if consent::joined_with(&host(), path)?
+        .is_none_or(|running| running.fingerprint() != descriptor.fingerprint())
+    {
         bail!(
             "zipnet join is running with a descriptor that has another fingerprint:\n\
              stop it or its service first, or update the service with --install-service.\n{DISCARDS}"
@@ -310,7 +252,7 @@ fn show_request(request: &Path) {
 }
 
 fn say(paragraph: &str) {
-    terminal::to_stdout(&format!("{}\n\n", fill(paragraph, "", "")));
+    words::say(&host(), paragraph);
 }
 
 pub(super) fn show_page(address: &str) {

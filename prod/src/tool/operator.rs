@@ -1,16 +1,21 @@
 //! Runs the commands of [`zipnet_operator`] on this machine, with the parts of the other commands that they need.
 
+mod reader;
+mod watch;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use zipnet_core::signatures::descriptor::Statement;
+use zipnet_link::config::{Config, ProxyChoice};
 use zipnet_operator::Command;
 use zipnet_operator::error::{CliError, Outcome};
 use zipnet_operator::node::arguments::{NodeFlags, Query};
 use zipnet_operator::node::{NotFound, Target};
 use zipnet_operator::system::Pending;
-use zipnet_operator::tools::{Publication, Tools};
+use zipnet_operator::tools::{Look, Observer, Reader, Tools};
 
-use super::descriptor::publish;
 use super::memberships::location::{Locations, warn_of_second};
 use super::state::wipe;
 use super::system::host;
@@ -20,8 +25,8 @@ pub(super) async fn run(command: &Command, environment: &BTreeMap<String, String
     command.run(&host(), &Program { environment }, environment).await
 }
 
-struct Program<'a> {
-    environment: &'a BTreeMap<String, String>,
+pub(super) struct Program<'a> {
+    pub(super) environment: &'a BTreeMap<String, String>,
 }
 
 impl Tools for Program<'_> {
@@ -37,23 +42,25 @@ impl Tools for Program<'_> {
         Box::pin(async move { wipe::wipe(state) })
     }
 
-    fn publish<'a>(&'a self, publication: Publication<'a>) -> Pending<'a, Result<(), CliError>> {
-        Box::pin(async move {
-            let Publication { statement, descriptor, secret_file, proxy, is_forced, within, key } =
-                publication;
-            let publication = publish::Publication {
-                statement,
-                descriptor,
-                bootstrap: None,
-                proxy: proxy::choose(proxy, secret_file.as_deref().and_then(Path::parent))?,
-                secret_file,
-                refreshes: true,
-                is_forced,
-                within,
-                key,
-            };
-            publish::publish(&publication).await
-        })
+    fn choose_proxy(
+        &self,
+        flags: &BTreeMap<String, String>,
+        folder: Option<&Path>,
+    ) -> Result<ProxyChoice, CliError> {
+        proxy::choose(flags, folder)
+    }
+
+    fn start_reader(
+        &self,
+        config: Config,
+        _: &Statement,
+        observer: Observer,
+    ) -> Result<Box<dyn Reader>, CliError> {
+        Ok(Box::new(reader::EmbeddedReader::start(config, observer)?))
+    }
+
+    fn watch<'a>(&'a self, interval: Duration, is_json: bool, look: &'a Look<'a>) -> Pending<'a, Outcome> {
+        Box::pin(watch::repeat(interval, is_json, look))
     }
 
     fn remember_member(&self, instance: &str, folder: &Path) {

@@ -18,7 +18,7 @@ use super::signals;
 #[derive(Debug)]
 struct ThisMachine;
 
-pub(super) fn host() -> Host {
+pub(crate) fn host() -> Host {
     Rc::new(ThisMachine)
 }
 
@@ -56,6 +56,18 @@ impl System for ThisMachine {
 impl Terminal for ThisMachine {
     fn to_stdout(&self, text: &str) {
         terminal::to_stdout(text);
+    }
+
+    fn raw_to_stdout(&self, text: &str) {
+        terminal::raw_to_stdout(text);
+    }
+
+    fn columns(&self) -> Option<u16> {
+        console::Term::stdout().size_checked().map(|(_, columns)| columns)
+    }
+
+    fn fitted(&self, text: &str) -> String {
+        terminal::fitted_to_stdout(text)
     }
 
     fn to_stderr(&self, text: &str) {

@@ -19,6 +19,13 @@ pub enum Access<'a> {
     Lists(&'a BTreeSet<PeerId>),
     /// The node has read the oldest list that it was given and had not read.
     HasReloaded,
+    /// A command on the node's machine reads under a temporary identity.
+    Reads {
+        /// That identity.
+        reader: PeerId,
+        /// The id of the secret that it was given.
+        key: PeerId,
+    },
     /// The node sends this peer something of a round, of who takes part, or of the history.
     Serves(PeerId),
 }

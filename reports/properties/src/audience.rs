@@ -52,6 +52,7 @@ impl Audiences {
                 self.declared(statement);
             }
             Seen::Access(Access::Lists(list)) => self.of(subject).lists.push(list.clone()),
+            Seen::Access(Access::Reads { reader, key }) => _ = self.keys.insert(reader, key),
             Seen::Access(Access::HasReloaded) if self.of(subject).lists.len() > 1 => {
                 self.of(subject).lists.remove(0);
             }

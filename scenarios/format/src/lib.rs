@@ -8,6 +8,7 @@
 //!
 //! - [`scenario`]: the data model.
 //! - [`verbs`]: the table of verbs, which generates their enums, parser and schema.
+//! - [`command`]: the command lines that a step runs on a machine.
 //! - [`words`]: the enumerations (signals, log events, reasons, metrics, rules).
 //! - [`node`]: node names and selectors.
 //! - [`params`]: the round parameters, for both layouts.
@@ -22,6 +23,7 @@
 //! - [`schema`]: the JSON Schema for editors.
 
 pub mod builtin_path;
+pub mod command;
 pub mod diagnostic;
 pub mod env;
 pub mod folder;
@@ -39,6 +41,7 @@ mod doc;
 mod end;
 mod floors;
 mod omission;
+mod page;
 mod read;
 mod reader;
 mod recommended;
@@ -49,6 +52,6 @@ mod write;
 
 pub use diagnostic::{Diagnostic, Kind};
 pub use folder::list;
-pub use read::{can_take_effect, read, read_recorded};
+pub use read::{can_take_effect, error_at, read, read_recorded};
 pub use scenario::{Resolved, Scenario};
 pub use zipnet_scenarios_values::{choice, value, words};

@@ -38,7 +38,7 @@ pub enum Mistake {
     SkipStep,
     /// Omits the action with this index.
     OmitAction(usize),
-    /// Omits the `wait` that is the action with this index.
+    /// Omits the `wait`, or the command that only asks, that is the action with this index.
     OmitPause(usize),
     /// Omits the `until` with this index.
     OmitUntil(usize),
@@ -108,7 +108,7 @@ fn waits(step: &Step, is_followed: bool) -> Vec<Mistake> {
     let mut mistakes = Vec::new();
     for (position, action) in step.acts.iter().enumerate() {
         let precedes_own_change = last_change.is_some_and(|last| position < last);
-        if matches!(action.verb, Do::Wait { .. }) && (is_followed || precedes_own_change) {
+        if action.verb.is_wait() && (is_followed || precedes_own_change) {
             mistakes.push(Mistake::OmitPause(position));
         }
     }
@@ -158,7 +158,9 @@ impl Mutant {
                 let action = &step.acts[*index].verb;
                 let has_twin =
                     step.acts.iter().filter(|other| other.verb.verb() == action.verb()).count() > 1;
-                if has_twin {
+                if let Do::Run { .. } = action {
+                    format!("without `{action}`")
+                } else if has_twin {
                     format!("without `do.{action}`")
                 } else {
                     format!("without `do.{}`", action.verb())

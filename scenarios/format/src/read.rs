@@ -21,6 +21,7 @@ use crate::value::{Int, Span};
 use crate::verbs::{Do, WorkloadDo, read_call};
 use crate::words::{Deviation, Metric, Property, Stat, Word as _};
 
+mod commands;
 mod deviations;
 mod effect;
 mod mutant;
@@ -62,6 +63,14 @@ pub fn read_recorded(file: &str, text: &str) -> Result<Scenario, Vec<Diagnostic>
         Some(scenario) if reader.diagnostics.is_empty() => Ok(scenario),
         Some(_) | None => Err(reader.into_diagnostics()),
     }
+}
+
+/// An error that a caller has found in a scenario which was read from this text.
+#[must_use]
+pub fn error_at(file: &str, text: &str, place: Place, expected: &str, found: &str) -> Vec<Diagnostic> {
+    let mut reader = Reader::new(file, text);
+    reader.error(Kind::Syntax, reader.word_at(place), expected, found);
+    reader.into_diagnostics()
 }
 
 fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
@@ -187,6 +196,7 @@ fn root_of(reader: &mut Reader<'_>, root: &DeTable<'_>) -> Option<Scenario> {
     scenario.exact_lists = is_complete(root) && admits_newcomer(&scenario);
     setup?.apply(&mut scenario, &mut Body::new(reader, root, 0..0));
     rehearsal::upgrade(&mut scenario);
+    commands::check(reader, &scenario);
     match mutant? {
         Some(number) => mutant::select(&scenario, number.get(), &mut Body::new(reader, root, 0..0)),
         None => Some(scenario),

@@ -119,6 +119,12 @@ impl<'t> Reader<'t> {
         starts.min().map_or(0..0, |start| start..start + text.len() + 2)
     }
 
+    /// The span of this text, if it is in that part of the file without escapes.
+    pub(crate) fn text_within(&self, text: &str, part: Range<usize>) -> Option<Range<usize>> {
+        let start = part.start + self.text.get(part)?.find(text)?;
+        Some(start..start + text.len())
+    }
+
     /// Records an error. Reading continues, so that all errors in a file are found in one pass.
     pub(crate) fn error(
         &mut self,

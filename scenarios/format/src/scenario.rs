@@ -12,6 +12,7 @@ use crate::verbs::{Always, Check, Condition, Do, FaultDo, Sometimes, Verbs as _,
 use crate::words::{Guard, Layout, Metric, Property, Stat};
 
 pub use crate::argument::{Bootstrap, FaultId, Identity, Image, Latency, StepId};
+use crate::command::Script;
 pub use crate::end::{DeclaredLeftover, End};
 pub use crate::floors::{Floors, MinOperators, MinParticipants, MinServers};
 pub use crate::omission::{LeavesKind, Omission};
@@ -367,6 +368,10 @@ pub struct Step {
     pub max_pause: Option<Span>,
     /// The nodes that its `for_each`, and `:all` in its actions, leave out.
     pub except: Vec<NodeRef>,
+    /// The commands that its page shows for what it does with verbs. They are not run.
+    pub by_hand: Option<String>,
+    /// Whether its procedure's page shows it. By default, it does if the step has commands.
+    pub page: Option<bool>,
     /// The actions, in order.
     pub acts: Vec<Placed<Do>>,
     /// The conditions to wait for afterwards, in order, each with its own timeout.
@@ -492,6 +497,26 @@ impl Scenario {
     #[must_use]
     pub fn executes(&self, step: &Step) -> bool {
         step.hardened.is_none_or(|hardened| hardened == self.hardened)
+    }
+
+    /// The commands of all steps.
+    pub fn scripts(&self) -> impl Iterator<Item = (Place, &Script)> {
+        self.steps.iter().flat_map(|step| &step.acts).filter_map(|action| match &action.verb {
+            Do::Run { commands, .. } => Some((action.place, commands)),
+            _ => None,
+        })
+    }
+
+    /// Whether the operators' commands found the deployment, and its nodes start from the files that those write.
+    #[must_use]
+    pub fn is_operated(&self) -> bool {
+        self.scripts().any(|(_, script)| script.uses_files())
+    }
+
+    /// Whether such commands run before the first step, because the topology has running servers.
+    #[must_use]
+    pub fn is_founded_by_commands(&self) -> bool {
+        self.is_operated() && (1..=self.main().servers).any(|number| self.main().starts(Role::Server, number))
     }
 
     /// The deployment of `[topology]`.

@@ -4,8 +4,10 @@ use core::fmt;
 
 use crate::argument::{StepId, quoted};
 use crate::body::Argument;
+use crate::command::Command;
 use crate::env::{Env, write_setting};
 use crate::node::Nodes;
+use crate::page::prompt;
 use crate::scenario::{
     Amount, Deployment, Expectation, ForEach, Profile, Recommended, Resolved, Scenario, Schema, Step,
 };
@@ -69,6 +71,10 @@ fn inline(arguments: &[(String, String)]) -> String {
 /// On one line and without its defaults, like `start server-3 env={ ZIPNET_INSTANCE = "acme" }`.
 impl fmt::Display for Do {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Self::Run { node, commands } = self {
+            let lines = Vec::from_iter(commands.0.iter().map(Command::on_one_line));
+            return write!(f, "{}$ {}", prompt(node), lines.join("; "));
+        }
         let (verb, arguments) = self.write();
         let known = Self::table().into_iter().find(|known| known.name == verb);
         let rows = known.map(|known| known.arguments).unwrap_or_default();
@@ -329,6 +335,8 @@ fn write_step(page: &mut Page, step: &Step) {
     page.key("hardened", step.hardened.write());
     page.key("may_do_nothing", step.may_do_nothing.then_some(true).write());
     page.key("precaution", step.precaution.write());
+    page.key("by_hand", step.by_hand.write());
+    page.key("page", step.page.write());
     page.key("max_pause", step.max_pause.write());
     if !step.except.is_empty() {
         page.key("except", Nodes(step.except.clone()).write());

@@ -2,6 +2,7 @@
 //!
 //! | module | verbs |
 //! | --- | --- |
+//! | `shell` | `run` |
 //! | `start` | `start`, `try-start` |
 //! | `stop` | `stop`, `restart`, `crash`, `pause`, `suspend` |
 //! | `disks` | `wipe`, `disk`, `damage`, `corrupt` |
@@ -32,12 +33,14 @@ pub(crate) mod planned_stops;
 mod platforms;
 mod retirement;
 mod settings;
+pub(crate) mod shell;
 mod start;
 mod stop;
 
 /// Executes one action, and returns its effect when it is complete.
 pub(crate) async fn act<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResult<Effect> {
     match action {
+        Do::Run { node, commands } => shell::run_on(run, node, commands).await,
         Do::Wait { r#for } => wait(run, r#for.get().duration()).await,
 
         Do::Start { node, identity, state, env, bootstrap } => {

@@ -62,7 +62,7 @@ pub async fn carry_out<S: Site>(
 
 async fn run_phases<S: Site>(run: &mut Run<'_, S>, lingers: bool) -> StepResult {
     founding::draw_leaders(run);
-    start_nodes(run)?;
+    start_nodes(run).await?;
     founding::await_first_rounds(run).await?;
     procedure::run_steps(run).await?;
     run.cluster.site().note("procedure done");
@@ -91,7 +91,7 @@ async fn run_phases<S: Site>(run: &mut Run<'_, S>, lingers: bool) -> StepResult 
     run.site().conclude().map_err(|stop| run.failures().site_stopped(stop))
 }
 
-fn start_nodes<S: Site>(run: &mut Run<'_, S>) -> StepResult {
+async fn start_nodes<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let scenario = run.scenario();
     always::waive_unlisted(scenario, run.site());
     if let Some(canary) = &scenario.canary {
@@ -99,6 +99,9 @@ fn start_nodes<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         planted.map_err(|refusal| run.failures().unsupported_at("canary", 1, refusal))?;
     }
     procedure::record_disk_histories(run);
+    if scenario.is_operated() {
+        return founding::run_commands(run).await;
+    }
 
     let cast = run.cluster.cast();
     for node in Vec::from_iter((0..cast.len()).filter(|node| cast.starts(*node))) {

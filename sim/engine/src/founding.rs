@@ -6,11 +6,20 @@ use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Schema;
 use zipnet_scenarios_format::words::Concern;
 
-use crate::cluster::Cluster;
+use crate::actions::shell;
+use crate::cluster::{Cluster, MAIN};
 use crate::failure::StepResult;
 use crate::run::Run;
 use crate::selectors::pick;
 use crate::site::Site;
+use crate::site::cast::{Cast, NodeId};
+use crate::site::{DESCRIBED, round_params};
+use std::collections::BTreeMap;
+use zipnet_facts::variable::MIN_PARTICIPANTS;
+use zipnet_link::config::parameter_settings;
+use zipnet_scenarios_format::Scenario;
+use zipnet_scenarios_format::command::Script;
+use zipnet_scenarios_format::env::Env;
 
 /// The steps begin after this time even without a round, because a topology may be unable to finalize one.
 const FIRST_ROUND_WITHIN: Duration = Duration::from_secs(120);
@@ -31,6 +40,70 @@ pub(crate) fn draw_leaders<S: Site>(run: &mut Run<'_, S>) {
             run.cluster.cast_mut().set_log_starter(home, Some(leader));
         }
     }
+}
+
+/// Creates the deployment with the commands of the procedure "Start an instance", for the nodes that are not `down`.
+pub(crate) async fn run_commands<S: Site>(run: &mut Run<'_, S>) -> StepResult {
+    let cast = run.cluster.cast();
+    let founders = Vec::from_iter((0..cast.len()).filter(|node| cast.starts(*node)));
+    let Some(first) = cast.log_starter(MAIN).filter(|_| run.scenario().is_founded_by_commands()) else {
+        return Ok(());
+    };
+
+    let requests = String::from_iter(founders.iter().map(|node| format!(" {}.request", cast.name(*node))));
+    let create = format!(
+        "$ zipnet deployment create $dir{requests}{} --start\n\
+         fingerprint: <fingerprint>\n\
+         $ cp $dir/{{deployment.toml,descriptor.json,member-names,server/committee-secret}} .",
+        creation_flags(run.scenario())
+    );
+    let mut scripts = Vec::from_iter(founders.iter().map(|node| (*node, request(cast, *node))));
+    scripts.push((first, create));
+    scripts.extend(
+        founders.iter().filter(|node| **node != first).map(|node| (*node, join(cast, *node).to_owned())),
+    );
+    // Only the descriptor is public, so a procedure must hand over whatever else it needs.
+    scripts.push((first, "$ rm *.request deployment.toml member-names committee-secret".to_owned()));
+
+    for (node, script) in scripts {
+        for command in &script.parse::<Script>().expect("it is valid").0 {
+            _ = shell::run_command(run, node, command).await?;
+        }
+    }
+    Ok(())
+}
+
+fn request(cast: &Cast, node: NodeId) -> String {
+    let (kind, key) = match cast.get(node).role {
+        Role::Client => return "$ zipnet join --instance $name --request-to $node.request".to_owned(),
+        Role::Server => ("server", " --key ~/operator.key"),
+        Role::Aggregator if cast.is_relay(node) => ("relay", ""),
+        Role::Aggregator => ("aggregator", ""),
+    };
+    format!("$ zipnet deployment request $dir {kind} $HOSTNAME:443 --instance $name{key} --to $node.request")
+}
+
+fn join(cast: &Cast, node: NodeId) -> &'static str {
+    match cast.get(node).role {
+        Role::Client => "$ zipnet join descriptor.json --fingerprint $fingerprint --install-service",
+        Role::Server | Role::Aggregator => {
+            "$ zipnet deployment apply $dir deployment.toml --fingerprint $fingerprint --start"
+        }
+    }
+}
+
+/// What the topology and `[deployment]` say about the description, as flags.
+fn creation_flags(scenario: &Scenario) -> String {
+    let main = scenario.main();
+    let mut values = BTreeMap::from_iter(parameter_settings(&round_params(main)));
+    for Env(env) in [Role::Client, Role::Server].map(|role| main.env_of(role)) {
+        let described = env.iter().filter(|(name, _)| DESCRIBED.contains(name));
+        values.extend(described.map(|(name, value)| (*name, value.text().to_owned())));
+    }
+    values.extend(scenario.floors.participants.map(|floor| (MIN_PARTICIPANTS, floor.get().to_string())));
+    values.extend(scenario.floors.operators.map(|floor| ("min-operators", floor.get().to_string())));
+    let flag = |name: &str| name.trim_start_matches("ZIPNET_").to_lowercase().replace('_', "-");
+    values.iter().map(|(name, value)| format!(" --{} '{value}'", flag(name))).collect()
 }
 
 /// Waits for the first round of each deployment in which every role runs.

@@ -8,7 +8,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `execution` | the phases of a run, and its result |
-//! | `founding` | the first leader and the first round of a deployment |
+//! | `founding` | the first leader, the commands that create a deployment, and its first round |
 //! | `final_checks` | the checks after the last step |
 //! | `procedure` | the steps in order, with their waits and checks, the operator's delays and mild faults |
 //! | `actions` | one function for each verb of `do` |
@@ -63,7 +63,8 @@ pub mod swarm;
 mod vacuity;
 mod workloads;
 
+pub use self::actions::shell::check_commands;
 pub use self::execution::{carry_out, resolve};
 pub use self::failure::fold_repeats;
 pub use self::measurements::lowest_key;
-pub use self::select::NO_MATCH;
+pub use self::select::is_impossible;

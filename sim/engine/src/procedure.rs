@@ -146,12 +146,15 @@ async fn run_actions<'a, S: Site>(
     mut earlier: EarlierWaits<'a>,
 ) -> StepResult<LastAction> {
     let step = &run.scenario().steps[step_index];
-    let first_change = step.acts.iter().position(|action| !is_wait(&action.verb)).unwrap_or(0);
+    let first_change = step.acts.iter().position(|action| !action.verb.is_wait()).unwrap_or(0);
     let start = run.progress.step_start();
     let mut last = LastAction { began: start.clone(), ended: start.clone() };
 
     for (index, action) in step.acts.iter().enumerate() {
-        if !is_wait(&action.verb) && index > 0 {
+        if !action.verb.is_wait() && index > 0 {
+            if operator::takes_over(&step.acts[index - 1].verb, &action.verb) {
+                operator::take_time(run).await?;
+            }
             last.began = mark_after_reports(run)?;
         }
         if index == first_change && matches!(earlier, EarlierWaits::NotEvaluated) {
@@ -160,7 +163,7 @@ async fn run_actions<'a, S: Site>(
         }
 
         run.progress.begin_verb(action.verb.verb(), action.place.line);
-        let effect = if is_wait(&action.verb) {
+        let effect = if action.verb.is_wait() {
             actions::act(run, &action.verb).await?
         } else {
             run_change(run, &action.verb).await?
@@ -168,7 +171,7 @@ async fn run_actions<'a, S: Site>(
         let item = item_of(step, &step.acts, index, |action| format!("do.{}", action.verb()));
         run.effects.record(run.cluster.cast(), step, item, effect);
 
-        if !is_wait(&action.verb) {
+        if !action.verb.is_wait() {
             last.ended = mark_after_reports(run)?;
         }
     }
@@ -201,10 +204,6 @@ async fn run_change<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResult<Ef
         run.timeline.remark(&format!("no effect: {reason}"));
     }
     Ok(effect)
-}
-
-const fn is_wait(action: &Do) -> bool {
-    matches!(action, Do::Wait { .. })
 }
 
 /// A mark behind everything that the nodes have reported so far.

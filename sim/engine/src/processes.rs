@@ -77,6 +77,12 @@ impl<'r, S: Site> Processes<'r, S> {
         }
         self.drain_events()?;
 
+        if !self.cluster.cast().has_service(node) {
+            let detail =
+                format!("{} cannot start, because no command has installed it", self.cluster.name(node));
+            return Err(self.failures().not_converged(Some(node), detail));
+        }
+        let was_stopped = self.cluster.cast().is_kept_down(node);
         self.machines.prepare_start(node, bootstrap, self.cluster.cast());
         self.machines
             .peer_lists_mut()
@@ -87,7 +93,7 @@ impl<'r, S: Site> Processes<'r, S> {
 
         let peer = self.cluster.cast().peer(node);
         self.cluster.observed_mut().record_start(node, peer, started);
-        self.machines.record_start(node);
+        self.machines.record_start(node, peer, self.cluster.site().public_address(node), was_stopped);
         self.machines.peer_lists_mut().record_start(node, peer);
         self.effects.node_started(node);
         Ok(())
@@ -151,7 +157,8 @@ impl<'r, S: Site> Processes<'r, S> {
 
     fn check_exit(&self, node: NodeId, was_asked_to_stop: bool) -> StepResult {
         let Some(exit) = self.cluster.site().exit(node) else { return Ok(()) };
-        let has_stopped = was_asked_to_stop && exit.is(0);
+        // A command may have asked it.
+        let has_stopped = (was_asked_to_stop || self.cluster.cast().is_kept_down(node)) && exit.is(0);
         let is_retired =
             self.cluster.node(node).may_be_retired() && exit.is(ExitCode::Refused.number().into());
 

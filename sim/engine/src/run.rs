@@ -4,6 +4,7 @@
 //! [`Run::wait_until`], so that faults, workloads and expectations go on during every action and every wait.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use zipnet_core::types::time::Time;
 use zipnet_reports_format::Verdict;
@@ -31,6 +32,8 @@ pub(crate) struct Run<'a, S> {
     pub(crate) progress: Progress<'a>,
     pub(crate) machines: Machines,
     pub(crate) messages: Messages,
+    /// The variables that commands have set. All machines share them.
+    pub(crate) shell_variables: BTreeMap<String, String>,
     pub(crate) faults: Faults,
     pub(crate) effects: Effects,
     pub(crate) timeline: Timeline,
@@ -48,6 +51,7 @@ impl<'a, S: Site> Run<'a, S> {
             progress: Progress::new(scenario, chance),
             machines: Machines::new(site.cast()),
             messages: Messages::default(),
+            shell_variables: BTreeMap::new(),
             faults: Faults::new(scenario, chance, site.cast().len()),
             effects: Effects::new(scenario),
             timeline: Timeline::default(),

@@ -19,7 +19,18 @@ use crate::vacuity::Effect;
 const LEADER_WAIT: Duration = Duration::from_secs(10);
 
 /// How the failure of a step begins if a selector finds no node.
-pub const NO_MATCH: &str = "no node matches";
+const NO_MATCH: &str = "no node matches";
+
+/// What the failure of a check says if its step has acted on no node.
+pub(crate) const NO_SUBJECT: &str = "there is no node to check";
+/// What the failure of an action says if it needs a stopped node.
+pub(crate) const STILL_RUNNING: &str = "is running and cannot";
+
+/// Whether the first line of a failure says that a step could not be attempted, which shows no harm.
+#[must_use]
+pub fn is_impossible(failure: &str) -> bool {
+    failure.starts_with(NO_MATCH) || failure.contains(NO_SUBJECT) || failure.contains(STILL_RUNNING)
+}
 
 /// The nodes that several references select, in order and without duplicates.
 pub(crate) async fn nodes<S: Site>(

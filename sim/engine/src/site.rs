@@ -10,6 +10,7 @@ pub(crate) mod images;
 pub mod platforms;
 mod processes;
 mod queries;
+pub mod shells;
 pub mod tuning;
 pub mod wires;
 
@@ -36,14 +37,20 @@ pub use self::faults::Faults;
 pub use self::images::Upgrade;
 pub use self::processes::Processes;
 pub use self::queries::Queries;
+pub use self::shells::Shells;
+use zipnet_facts::variable::{KEY_LIFETIME, MAX_ABSENT, MIN_PARTICIPANTS, ROUND_PERIOD, SEND_DELAY};
 
 const NO_READERS: &str = "only a simulation has archives and resuming readers";
+
+/// The variables of a topology that are flags of `zipnet deployment create`.
+pub(crate) const DESCRIBED: [&str; 5] =
+    [MIN_PARTICIPANTS, MAX_ABSENT, SEND_DELAY, KEY_LIFETIME, ROUND_PERIOD];
 
 /// The backend that runs a procedure.
 ///
 /// Calls that are not async take no time that the run could observe.
 #[expect(async_fn_in_trait, reason = "a run is one thread, so its futures need not be `Send`")]
-pub trait Site: Processes + Faults + Queries {
+pub trait Site: Processes + Faults + Queries + Shells {
     /// The longest polling interval.
     const POLL_INTERVAL: Duration;
 

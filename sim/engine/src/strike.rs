@@ -173,6 +173,8 @@ pub fn crashed(whole: &Scenario, case: &Case, operation: u64, fate: DiskFate) ->
             hardened: None,
             may_do_nothing: true,
             precaution: None,
+            by_hand: None,
+            page: None,
             max_pause: last.max_pause,
             except: Vec::new(),
             acts: vec![wait],

@@ -160,6 +160,8 @@ fn healed(storm: &mut Step) -> Step {
         hardened: storm.hardened,
         may_do_nothing: storm.may_do_nothing,
         precaution: None,
+        by_hand: None,
+        page: None,
         max_pause: storm.max_pause,
         except: Vec::new(),
         with: storm.for_each.as_ref().map(|_| StepId(storm.id.clone())).or_else(|| storm.with.clone()),

@@ -3,11 +3,13 @@
 //! Every event goes immediately to the property checkers and to the node's metrics. The resulting facts are buffered
 //! until the engine drains them.
 
+use core::fmt;
 use core::future::poll_fn;
 use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
+use zipnet_operator::tools::Observer;
 
 use zipnet_core::crypto::key::PublicKey;
 use zipnet_core::machine::Report;
@@ -76,6 +78,8 @@ struct State {
     /// Whether durable state is read from the disks. Only the `model` property needs it.
     reads_disks: bool,
     nodes: Vec<Known>,
+    /// The readers of commands, whose events only those commands get.
+    visitors: Visitors,
     told: Vec<(NodeId, Time, Fact)>,
     /// The first log line of each moment that has one, oldest first.
     lines: Vec<LinePlace>,
@@ -84,6 +88,15 @@ struct State {
     last_rounds: BTreeMap<LogId, Round>,
     breach: Option<Breach>,
     waker: Option<Waker>,
+}
+
+#[derive(Default)]
+struct Visitors(BTreeMap<NodeIndex, Observer>);
+
+impl fmt::Debug for Visitors {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
 }
 
 /// The settings with which a process starts.
@@ -110,6 +123,7 @@ impl Collector {
             activity: Activity::default(),
             reads_disks: true,
             nodes: Vec::new(),
+            visitors: Visitors::default(),
             told: Vec::new(),
             lines: Vec::new(),
             announced: BTreeMap::new(),
@@ -253,8 +267,17 @@ impl Collector {
 
     /// Handles an event that a node reports.
     pub(super) fn observe(&self, node: NodeIndex, now: Time, event: &Event) {
+        let mut state = self.state();
+        if let Some(observer) = state.visitors.0.get(&node) {
+            return observer(event);
+        }
         let Ok(node) = usize::try_from(node.0) else { return };
-        self.state().observe(node, now, event);
+        state.observe(node, now, event);
+    }
+
+    /// Passes on the events of a host that is no node of the scenario.
+    pub(super) fn forward(&self, host: NodeIndex, observer: Observer) {
+        self.state().visitors.0.insert(host, observer);
     }
 
     /// Handles an event of the previous release.
@@ -531,7 +554,10 @@ impl State {
     ) -> (NodeIndex, Breach) {
         let index = current_node().expect("only tasks of nodes are contained");
         let node = usize::try_from(index.0).expect("a node index fits usize");
-        let name = self.nodes[node].subject.name.clone();
+        let name = self
+            .nodes
+            .get(node)
+            .map_or_else(|| "a command's reader".to_owned(), |known| known.subject.name.clone());
         let (detail, place) = (format!("{name} {how}"), Some((self.recorder.events(), now())));
         let (rule, events) = (rule.to_owned(), self.history.behind(|| None, node, &detail));
         (index, Breach { property, sentence, node: name, detail, place, rule, events })

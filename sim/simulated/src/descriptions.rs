@@ -97,9 +97,10 @@ impl Machines {
 
     /// Does what a real process does when it reads its offer.
     pub(crate) fn give_offer(&self, node: NodeId) {
-        if let Some(handle) = &self.get(node).handle
-            && self.makes_offers(node)
-        {
+        let Some(handle) = &self.get(node).handle else { return };
+        if let Some(offer) = self.installed_offer(node) {
+            handle.offer(Some(offer));
+        } else if self.makes_offers(node) {
             handle.offer(Some(offer_of(self.descriptions.applied_on(node))));
         }
     }

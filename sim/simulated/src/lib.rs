@@ -5,6 +5,7 @@
 //!
 //! - `run`: one run of a scenario; `site`: what the engine does to the machines
 //! - `machines`: their state; `start`: a new process and its settings
+//! - `shells`: the machines' files, and the operators' commands
 //! - [`previous`], `releases`: nodes of the previous release
 //! - `collector`: the nodes' events
 //! - `activity`: what the nodes of each role do, for baselines
@@ -50,6 +51,7 @@ mod readers;
 mod releases;
 mod remains;
 mod run;
+mod shells;
 mod site;
 mod start;
 mod submissions;

@@ -1,7 +1,9 @@
 //! The state of the machines, and how they are set up for a scenario.
 
 use core::time::Duration;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::sync::{Arc, Mutex};
 
 use openraft_rt::AsyncRuntime;
@@ -41,6 +43,7 @@ use crate::paths;
 use crate::previous::{self, Release};
 use crate::readers::{Counters, Progress, Sizes};
 use crate::remains::Remains;
+use crate::shells::{Admin, Shell};
 use crate::submissions::Submissions;
 
 /// The timeout of a status request.
@@ -62,7 +65,9 @@ pub(crate) struct Machine {
     /// How the latest process ended, if it ended by itself.
     pub(crate) exit: Option<Ended>,
     /// The clients that its operator refuses.
-    pub(crate) refused: BTreeSet<PeerId>,
+    pub(crate) refused: Rc<RefCell<BTreeSet<PeerId>>>,
+    /// How commands reach its latest process.
+    pub(crate) admin: Option<Admin>,
     /// A graceful shutdown was requested.
     pub(crate) told_to_stop: bool,
     /// When the platform has answered the latest process's first request for a quote, at the latest.
@@ -88,6 +93,7 @@ pub(crate) struct Machines {
     pub(crate) tuning: Tuning,
     pub(crate) sizes: Sizes,
     pub(crate) descriptions: Descriptions,
+    pub(crate) shell: Shell,
     pub(crate) machines: Vec<Machine>,
     /// What they run on, if they run in TDX guests.
     pub(crate) platforms: Option<Platforms>,
@@ -118,6 +124,8 @@ pub(crate) struct Machines {
     /// Whether the links of clients and readers behave as over TCP.
     pub(crate) orders_clients: bool,
     pub(crate) is_hardened: bool,
+    /// Whether any step runs a command.
+    pub(crate) has_commands: bool,
     /// The secret of every identity that has run.
     pub(crate) secrets: BTreeMap<PeerId, String>,
     /// Each node's status at the requested event.
@@ -178,7 +186,8 @@ impl Machines {
                 process: None,
                 previous: None,
                 exit: None,
-                refused: BTreeSet::new(),
+                refused: Rc::default(),
+                admin: None,
                 told_to_stop: false,
                 quoted_by: Time::default(),
                 liar: Liar::new(heard, public_data.clone(), shown.clone(), ring.clone(), remembers)
@@ -203,6 +212,7 @@ impl Machines {
             tuning: scenario.tuning.as_ref().map(tuning::of).unwrap_or_default(),
             sizes,
             descriptions: Descriptions::default(),
+            shell: Shell::default(),
             machines,
             planted: Planted::default(),
             gauged_at: Time::default(),
@@ -220,6 +230,7 @@ impl Machines {
             compact_records: scenario.network.compact_records,
             orders_clients: scenario.network.ordered,
             is_hardened: scenario.hardened,
+            has_commands: scenario.scripts().next().is_some(),
             secrets: BTreeMap::new(),
             statuses: BTreeMap::new(),
             starts: 0,

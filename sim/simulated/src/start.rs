@@ -35,7 +35,9 @@ use crate::inspector::Inspector;
 use crate::late_signatures::Withholding;
 use crate::machines::{Machines, first_address};
 use crate::previous::Launch;
+use crate::shells::Admin;
 use crate::traffic::Observed;
+use zipnet_link::admin;
 
 impl Machines {
     pub(super) fn start_process(&mut self, node: NodeId, hint: &Hint) -> Started {
@@ -63,6 +65,9 @@ impl Machines {
         machine.liar.is_called(env.get("ZIPNET_SECRET").map_or("", String::as_str));
         machine.exit = None;
         machine.told_to_stop = false;
+        if let Some(descriptor) = self.cast.installed(node).and_then(|it| it.descriptor.as_ref()) {
+            machine.build.params = descriptor.params;
+        }
         let build = machine.build;
         let mut configured = if self.cast.reads(node) {
             Config::reader_from_env(&env, build)
@@ -152,12 +157,16 @@ impl Machines {
         {
             self.collector.look(node, now, Seen::Read(&Read::KeepsRounds(rounds)));
         }
+        let mut started = admin::Started::default();
         if let Ok((config, _)) = &configured {
             self.descriptions.record_start(node, config);
+            if self.has_commands {
+                started = admin::Started::new(&env, config);
+            }
         }
         let machine = self.machines.get_mut(node).expect("machines are never taken away");
-        if !machine.refused.is_empty() {
-            handle.refuse(machine.refused.clone());
+        if !machine.refused.borrow().is_empty() {
+            handle.refuse(machine.refused.borrow().clone());
         }
         let secret = env.get("ZIPNET_SECRET").filter(|_| self.is_hardened && role != Role::Client);
         let checkpoints = secret.map(|secret| checkpoints::send(handle.clone(), secret.clone(), self.starts));
@@ -190,6 +199,8 @@ impl Machines {
                 exit
             }
         }));
+        self.get_mut(node).admin = Admin::of(self, node, started);
+        self.show_state(node, true);
         self.give_offer(node);
         Started { group, liar }
     }
@@ -200,6 +211,9 @@ impl Machines {
         let mut env = self.cast.variables(node, hint, &|node| self.address(node));
         self.cast.images.boot(node, &mut env);
         env.insert("ZIPNET_LISTEN".to_owned(), self.address(node));
+        if self.cast.is_operated() {
+            return env;
+        }
         let as_published = |node| first_address(&self.cast, node);
         let mut files = self.cast.files(node, &env, self.get(node).build.params, &as_published);
         if self.is_hardened {

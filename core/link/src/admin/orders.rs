@@ -32,23 +32,26 @@ pub const DEAD_AFTER: Duration = Duration::from_secs(14);
 const LEAVE_POLL: Duration = Duration::from_millis(200);
 
 /// Answers a `POST` to this path and query. If it [`leaves`], the caller must also run [`stop_once_retired`].
+/// `None` if the node has ended.
 pub async fn carry_out<Sleep: Future<Output = ()>>(
     handle: &Handle,
     route: &str,
     sleep: impl Fn(Duration) -> Sleep,
     checks: &impl Checks,
-) -> Answer {
+) -> Option<Answer> {
     let (path, query) = route.split_once('?').unwrap_or((route, ""));
     let mut segments = path.split('/').skip(1);
     let order = segments.next().unwrap_or_default();
     let peer = match segments.next().map(|written| parse_peer(written).ok_or(written)).transpose() {
         Ok(peer) => peer,
         Err(written) => {
-            return Answer::wrong(&format!("{written} is not a peer id: expected 64 hexadecimal digits"));
+            return Some(Answer::wrong(&format!(
+                "{written} is not a peer id: expected 64 hexadecimal digits"
+            )));
         }
     };
 
-    let answer = match (order, peer) {
+    match (order, peer) {
         ("stop", None) => {
             handle.stop();
             Some(Answer::json(&json!({ "stopping": true })))
@@ -63,8 +66,7 @@ pub async fn carry_out<Sleep: Future<Output = ()>>(
         ("transfer-leadership", to) => transfer(handle, to).await,
         ("approve", Some(aggregator)) => approve(handle, aggregator).await,
         _ => Some(Answer { status: 404, body: String::new() }),
-    };
-    answer.unwrap_or_else(Answer::gone)
+    }
 }
 
 /// Whether the server has agreed to leave.
@@ -118,7 +120,8 @@ fn is_retiring(view: &View) -> bool {
 
 /// Whether the statements in force name this server, and it has not announced its retirement yet.
 async fn is_pinned(handle: &Handle) -> bool {
-    let (Some(view), Some(known)) = (handle.view().await, handle.statements().await) else { return false };
+    let Some(view) = handle.view().await else { return false };
+    let Some(known) = handle.statements().await else { return false };
     !is_retiring(&view) && known.operators.pins(&BTreeSet::new()).servers.contains(&view.common().me)
 }
 

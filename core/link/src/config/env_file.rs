@@ -74,7 +74,8 @@ const TWO: &str =
 /// All syntax errors up to the first unclosed quote, after which the rest cannot be parsed.
 pub fn read(text: &str) -> Result<Vec<Setting>, Vec<Mistake>> {
     let mut reader = Reader { rest: text.chars(), line: 1 };
-    let (mut settings, mut mistakes) = (Vec::new(), Vec::new());
+    let mut settings = Vec::new();
+    let mut mistakes = Vec::new();
     while let Some(first) = reader.next() {
         if is_break(first) || first.is_ascii_whitespace() {
             continue;

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use zipnet_core::checks::Strict;
 use zipnet_core::types::id::PeerId;
+use zipnet_link::admin::Answer;
 use zipnet_link::committee::members::may_retire;
+use zipnet_link::config::parse_peer;
 use zipnet_link::status::{ServerView, View};
 
 use crate::server::members::majority;
@@ -24,6 +26,27 @@ pub enum Step {
     Remove(PeerId),
     /// Add a server.
     Add,
+}
+
+impl Step {
+    /// The operation that the page `/plan/<step>/<peer>` of this node is about.
+    ///
+    /// # Errors
+    /// The answer to an invalid path.
+    pub fn of_path(view: &View, step: &str, peer: &str) -> Result<Self, Answer> {
+        let invalid = |status, text: &str| Answer { status, body: format!("{text}\n") };
+        // The status page shows only a prefix of the aggregator's peer id.
+        let aggregator =
+            view.common().aggregator.filter(|known| peer.len() >= 10 && known.to_string().starts_with(peer));
+        let peer = parse_peer(peer).or(aggregator).ok_or_else(|| invalid(400, "invalid peer id"))?;
+        match step {
+            "stop" => Ok(Self::Stop(peer)),
+            "replace-disk" => Ok(Self::ReplaceDisk(peer)),
+            "remove" => Ok(Self::Remove(peer)),
+            "add" => Ok(Self::Add),
+            _ => Err(invalid(404, "no such step: stop, replace-disk, remove or add")),
+        }
+    }
 }
 
 /// The effect of an operation on rounds.

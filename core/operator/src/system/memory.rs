@@ -143,6 +143,34 @@ impl MemoryDisk {
         self.state.replace(State { durable: present.clone(), present, ..State::default() });
     }
 
+    /// Writes a file and the folders above it, as another program does: durably, and whatever happens to the power.
+    pub fn put(&self, path: &Path, content: &[u8]) {
+        let file = Rc::new(File { content: content.to_vec(), is_synced: Cell::new(true) });
+        let path = self.absolute(path);
+        path.parent().inspect(|folder| self.put_folder(folder));
+        let State { present, durable, .. } = &mut *self.state.borrow_mut();
+        present.insert(path.clone(), Some(Rc::clone(&file)));
+        durable.insert(path, Some(file));
+    }
+
+    /// Creates a folder and those above it in the same way.
+    pub fn put_folder(&self, folder: &Path) {
+        let State { present, durable, .. } = &mut *self.state.borrow_mut();
+        for folder in self.absolute(folder).ancestors() {
+            present.entry(folder.to_owned()).or_default();
+            durable.entry(folder.to_owned()).or_default();
+        }
+    }
+
+    /// Deletes a file or a whole folder in the same way.
+    pub fn delete(&self, path: &Path) {
+        let path = self.absolute(path);
+        let State { present, durable, unsynced, .. } = &mut *self.state.borrow_mut();
+        present.retain(|other, _| !other.starts_with(&path));
+        durable.retain(|other, _| !other.starts_with(&path));
+        unsynced.retain(|change| change.added.as_ref().is_none_or(|(other, _)| !other.starts_with(&path)));
+    }
+
     /// The path from the root, without `.` and `..`.
     #[must_use]
     pub fn absolute(&self, path: &Path) -> PathBuf {
@@ -193,7 +221,9 @@ impl Disk for MemoryDisk {
         }
         let folder = self.absolute(folder);
         let state = self.state.borrow();
-        let inside = state.present.keys().filter(|path| path.parent() == Some(&folder));
+        let below = state.present.range(folder.clone()..).map(|(path, _)| path);
+        let inside =
+            below.take_while(|path| path.starts_with(&folder)).filter(|path| path.parent() == Some(&folder));
         Ok(inside.filter_map(|path| Some(path.file_name()?.into())).collect())
     }
 
@@ -249,5 +279,13 @@ impl Disk for MemoryDisk {
     fn lock(&self, folder: &Path) -> Result<Box<dyn Any>, CliError> {
         self.entry(folder).path_context("failed to open", folder)?;
         Ok(Box::new(()))
+    }
+
+    fn await_lock(&self, _: &Path) -> io::Result<Box<dyn Any>> {
+        Ok(Box::new(()))
+    }
+
+    fn make_public(&self, _: &Path) -> io::Result<()> {
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use zipnet_operator::error::{Context as _, Outcome};
 use zipnet_process::terminal;
 use zipnet_tdx::manifest::ReleaseSecret;
 
-use crate::files;
+use crate::tool::system::host;
 
 /// Create a release key: write the private key to a file and print the public key.
 #[derive(clap::Args)]
@@ -19,7 +19,8 @@ pub(crate) struct Arguments {
 pub(super) fn run(arguments: &Arguments) -> Outcome {
     let path = &arguments.to;
     let seed = zipnet_transport::system::random();
-    files::create_secret(path, format!("{}\n", hex::encode(seed)).as_bytes())
+    host()
+        .create_secret(path, format!("{}\n", hex::encode(seed)).as_bytes())
         .path_context("failed to write", path)?;
     terminal::to_stdout(&format!("{}\n", ReleaseSecret::from_seed(&seed).public()));
     Ok(0)

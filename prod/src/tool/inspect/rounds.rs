@@ -9,8 +9,10 @@ use zipnet_operator::error::{CliError, Outcome};
 use zipnet_operator::node::Target;
 use zipnet_operator::node::arguments::Query;
 
-use super::watch::{self, Watch};
 use crate::tool::node;
+use crate::tool::operator::Program;
+use crate::tool::system::host;
+use zipnet_operator::inspect::watch::{self, Watch};
 
 mod legacy;
 
@@ -29,7 +31,7 @@ pub(crate) async fn run(arguments: &Arguments, environment: &BTreeMap<String, St
         let Query { node, output, .. } = &arguments.watch.query;
         return legacy::rounds(&node::folder(node, environment)?, output.is_json());
     }
-    watch::show(&arguments.watch, environment, report).await
+    watch::show(&host(), &Program { environment }, &arguments.watch, report).await
 }
 
 /// An entry of a node's `/records` page.

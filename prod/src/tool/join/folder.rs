@@ -14,9 +14,10 @@ use zipnet_process::terminal;
 use zipnet_transport::folder::{FolderError, StateFolder};
 
 use super::upgrade;
-use crate::tool::descriptor;
 use crate::tool::memberships::{CLIENT, REQUEST, SECRET, has_identity};
 use crate::tool::system::host;
+use zipnet_operator::descriptor;
+use zipnet_operator::member::consent::joined_with;
 
 /// The address of the page, with its token. It is valid only while the folder is locked.
 const PAGE: &str = "page-address";
@@ -65,7 +66,7 @@ impl MemberFolder {
 
     /// A copy with another fingerprint is set aside, because it may be the only one that confirms earlier records.
     pub(super) fn keep(&self, descriptor: &Descriptor) -> Result<(), CliError> {
-        if let Ok(Some(old)) = joined_with(self.path()) {
+        if let Ok(Some(old)) = joined_with(&host(), self.path()) {
             if old.fingerprint() == descriptor.fingerprint() {
                 // The old copy records the same consent, so a full disk need not stop the member.
                 if let Err(error) = self.write(descriptor::FILE, &descriptor.text()) {
@@ -149,13 +150,6 @@ pub(super) fn read_identity(folder: &Path) -> Result<(String, PeerId), CliError>
         bail!("{} does not hold 64 hexadecimal digits; {remedy}", path.display());
     };
     Ok((secret.to_owned(), identity.peer()))
-}
-
-/// The descriptor that the member has joined with, if there is one.
-pub(super) fn joined_with(folder: &Path) -> Result<Option<Descriptor>, CliError> {
-    let path = folder.join(descriptor::FILE);
-    let earlier = path.exists().then(|| descriptor::read(&path, Descriptor::parse)).transpose();
-    earlier.advice("pass --fingerprint to replace that copy")
 }
 
 /// The address of the page of the program that runs, or is about to run, with this folder.

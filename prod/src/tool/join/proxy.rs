@@ -4,10 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use clap::Arg;
 use zipnet_facts::variable::PROXY;
-use zipnet_flags::ProxyFlag;
-use zipnet_flags::table::{Table, Values};
+use zipnet_flags::table::Values;
 use zipnet_link::config::ProxyChoice;
 use zipnet_operator::error::{CliError, Context as _, bail};
 use zipnet_operator::words::DISCARDS;
@@ -16,6 +14,7 @@ use super::folder::MemberFolder;
 use super::{say, warn};
 use crate::tool::system::host;
 use crate::tool::{memberships, proxy};
+use zipnet_operator::member::StoredProxyFlag;
 
 /// This file says how the running program connects, which may no longer be the account's choice.
 const IN_USE: &str = "proxy-in-use";
@@ -24,18 +23,6 @@ const IN_USE: &str = "proxy-in-use";
 pub(super) struct MemberProxy {
     pub(super) choice: ProxyChoice,
     has_flag: bool,
-}
-
-/// The flag of the command that stores its choice.
-pub(super) struct StoredProxyFlag;
-
-impl Table for StoredProxyFlag {
-    fn arguments() -> impl Iterator<Item = Arg> {
-        let help = "Connect only through this proxy, such as socks5://127.0.0.1:9050 for Tor. The choice is stored \
-        for all your zipnet programs, and `none` ends it. Pass a URL with a password in ZIPNET_PROXY \
-        [default: the last choice, ZIPNET_PROXY or all_proxy]";
-        ProxyFlag::arguments().map(move |argument| argument.help(help))
-    }
 }
 
 /// Whether the member has named a proxy for this program in particular.

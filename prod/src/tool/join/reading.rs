@@ -22,7 +22,7 @@ pub(in crate::tool) fn member_access(
     environment: &BTreeMap<String, String>,
 ) -> Result<Option<MemberAccess>, CliError> {
     let is_joined = |path: &PathBuf| {
-        folder::joined_with(path)
+        zipnet_operator::member::consent::joined_with(&crate::tool::system::host(), path)
             .is_ok_and(|own| own.is_some_and(|own| own.fingerprint() == descriptor.fingerprint()))
     };
     let Some(path) = memberships::folders(environment).find(is_joined) else {

@@ -10,9 +10,10 @@ use zipnet_operator::error::CliError;
 use zipnet_operator::shell::word;
 
 use super::folder::is_request;
-use super::options::{Options, reminder};
-use crate::tool::descriptor;
 use crate::tool::memberships::{self, KnownMembership};
+use crate::tool::system::host;
+use zipnet_operator::descriptor;
+use zipnet_operator::member::options::{Options, reminder};
 
 const WITH_DESCRIPTOR: &str = "zipnet join descriptor.json --fingerprint DIGITS";
 
@@ -35,7 +36,7 @@ pub(super) fn folder(
     if !has_descriptor(&folder) {
         return Err(usage(format!("there is no descriptor in {}\n{advice}", word(&folder))));
     }
-    if let Err(error) = descriptor::read(&folder.join(descriptor::FILE), Descriptor::parse) {
+    if let Err(error) = descriptor::read(&host(), &folder.join(descriptor::FILE), Descriptor::parse) {
         return Err(format!("{error}\n{advice}").into());
     }
     Ok(folder)

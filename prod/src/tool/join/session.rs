@@ -191,7 +191,7 @@ async fn maintain(board: &SharedBoard, memory: &mut Option<Memory>, is_last: boo
 fn report(board: &SharedBoard, warning: &Warning) {
     let is_on_page = ["stalled", "resumed", "just-joined", "short-lived"].contains(&warning.name());
     if !is_on_page {
-        warn(board, &super::settings::with_flags(warning.to_string()));
+        warn(board, &zipnet_operator::member::settings::with_flags(warning.to_string()));
     }
 }
 

@@ -12,7 +12,8 @@ use zipnet_process::terminal;
 use zipnet_reports_format::input;
 
 use super::message;
-use crate::tool::descriptor;
+use crate::tool::system::host;
+use zipnet_operator::descriptor;
 
 /// Check receipts, which prove that a message was broadcast.
 #[derive(clap::Subcommand)]
@@ -56,7 +57,7 @@ pub(crate) fn run(command: &Command) -> Outcome {
     let (Command::Verify(Verify { servers, descriptor, .. }) | Command::Keys(Keys { servers, descriptor })) =
         command;
     let mut servers = Vec::from_iter(servers.iter().flatten().map(|server| server.peer));
-    let operators = descriptor.as_deref().map(descriptor::operators).transpose()?;
+    let operators = descriptor.as_deref().map(|path| descriptor::operators(&host(), path)).transpose()?;
     if let Some(operators) = &operators {
         let pinned = operators.pins(&[].into()).servers;
         servers.retain(|server| !pinned.contains(server));

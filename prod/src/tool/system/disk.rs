@@ -115,4 +115,14 @@ impl Disk for FileSystem {
         })?;
         Ok(Box::new(lock))
     }
+
+    fn await_lock(&self, folder: &Path) -> io::Result<Box<dyn Any>> {
+        let opened = File::open(folder)?;
+        opened.lock()?;
+        Ok(Box::new(opened))
+    }
+
+    fn make_public(&self, path: &Path) -> io::Result<()> {
+        fs::set_permissions(path, Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 }))
+    }
 }

@@ -29,8 +29,9 @@ use crate::files;
 use crate::tool::join::page::Page;
 use crate::tool::join::{self, Membership};
 use crate::tool::records::tail::style::Style;
+use crate::tool::signals;
 use crate::tool::system::host;
-use crate::tool::{descriptor, signals};
+use zipnet_operator::descriptor;
 
 mod demo;
 
@@ -156,7 +157,7 @@ async fn run_network(
 /// Runs one more client in this process, with the page of `zipnet join`.
 async fn serve_page(config: Config, descriptor: &Path, folder: &Path) -> Result<(), CliError> {
     let secret = NodeSecret::from_bytes(zipnet_transport::system::random());
-    let descriptor = descriptor::read(descriptor, Descriptor::parse)?;
+    let descriptor = descriptor::read(&host(), descriptor, Descriptor::parse)?;
     let membership =
         Membership::new(&descriptor, Identity::from_secret(&secret).peer(), config.payload_bytes());
     let page = Page::bind(0).await?;

@@ -13,7 +13,7 @@ pub(super) fn candidates(step: &Step, before: &Running<'_>) -> Vec<NodeRef> {
     let mut running = before.clone();
 
     let mut selections = Vec::from_iter(step.for_each.as_ref().map(|for_each| running.in_loop(for_each)));
-    for action in &step.acts {
+    for action in step.acts.iter().filter(|action| action.verb.is_change()) {
         selections.push(running.targets_of(&action.verb, &[]));
         running.apply(&action.verb, &[]);
     }
@@ -32,7 +32,7 @@ pub(super) fn omit(step: &mut Step, node: &NodeRef) {
         nodes.retain(|other| other != node);
     }
 
-    for action in &mut step.acts {
+    for action in step.acts.iter_mut().filter(|action| action.verb.is_change()) {
         let Some(Nodes(references)) = targets_mut(&mut action.verb) else { continue };
         is_selected |= references.contains(&all);
         if references.len() > 1 {
@@ -93,7 +93,8 @@ impl<'a> Running<'a> {
     fn targets_of(&self, action: &Do, each: &[NodeRef]) -> Vec<NodeRef> {
         let is_selected_by_all = |node: &NodeRef| match action {
             Do::Start { .. } | Do::TryStart { .. } => !self.nodes.contains(node),
-            Do::Stop { .. }
+            Do::Run { .. }
+            | Do::Stop { .. }
             | Do::Crash { .. }
             | Do::Restart { .. }
             | Do::Approve { .. }
@@ -135,7 +136,8 @@ impl<'a> Running<'a> {
 /// The `node` argument of an action that can start, stop or reconfigure several nodes.
 const fn targets_mut(action: &mut Do) -> Option<&mut Nodes> {
     match action {
-        Do::Start { node, .. }
+        Do::Run { node, .. }
+        | Do::Start { node, .. }
         | Do::Stop { node, .. }
         | Do::Crash { node, .. }
         | Do::Restart { node, .. }

@@ -73,7 +73,10 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
     let may_do_nothing = body.take("may_do_nothing", Some("false"));
     let precaution = optional_sentence(body, "precaution");
     let except = except(body);
-    let acts = placed(body, "do", "step.do", act_fits);
+    let by_hand = optional_sentence(body, "by_hand");
+    let page = body.take("page", None);
+    let verbs = placed(body, "do", "step.do", act_fits);
+    let commands = super::commands::read(body);
     let untils: Vec<Option<Until>> = calls(body.value("until"))
         .into_iter()
         .map(|call| {
@@ -87,8 +90,13 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
         .collect();
     let untils: Option<Vec<Until>> = untils.into_iter().collect();
     let checks = placed(body, "check", "step.check", check_fits);
-    if body.key("do").is_none() && body.key("until").is_none() && body.key("check").is_none() {
-        body.reader.error(Kind::Missing, body.span(), "`do`, `until` or `check`", "a step that does nothing");
+    if ["do", "run", "until", "check"].iter().all(|key| body.key(key).is_none()) {
+        body.reader.error(
+            Kind::Missing,
+            body.span(),
+            "`do`, `run`, `until` or `check`",
+            "a step that does nothing",
+        );
     }
     body.reader.each = None;
     body.reader.each_unknown = false;
@@ -103,7 +111,9 @@ fn step(body: &mut Body<'_, '_, '_>, place: Place, before: &mut Before) -> Optio
         precaution: precaution?,
         max_pause: max_pause?,
         except: except?,
-        acts: acts?,
+        by_hand: by_hand?,
+        page: page?,
+        acts: [verbs?, commands?].concat(),
         untils: untils?,
         checks: checks?,
     })
@@ -256,7 +266,18 @@ fn check_fits(reader: &mut Reader<'_>, call: &Value<'_>, check: &Check) {
                 "`max_pause` in the step that causes the pause, because schema 2 bounds every pause";
             reader.error(Kind::Unreachable, call.span(), expected, "`rounds-went-on`");
         }
+        Check::RunsWith {
+            env,
+            new_process: None,
+            new_binary: None,
+            new_key: None,
+            new_address: None,
+            servers: None,
+            clients: None,
+            ..
+        } if env.0.is_empty() => asks_for_nothing(reader, call, "what the nodes must run with"),
         Check::ExitCode { .. }
+        | Check::RunsWith { .. }
         | Check::AnnouncedDeparture { .. }
         | Check::NoRoundFinalized { .. }
         | Check::LogEvent { .. }
@@ -356,7 +377,8 @@ fn act_fits(reader: &mut Reader<'_>, call: &Value<'_>, act: &Do) {
         Do::DelaySignatures { node, .. } => expect_role(Role::Server, slice::from_ref(node)),
         Do::EndLogs { from, .. } => expect_role(Role::Client, slice::from_ref(from)),
         Do::Publish { node, .. } | Do::Serve { node, .. } => expect_role(Role::Client, &node.0),
-        Do::Start { .. }
+        Do::Run { .. }
+        | Do::Start { .. }
         | Do::Stop { .. }
         | Do::Crash { .. }
         | Do::Restart { .. }

@@ -66,8 +66,10 @@ fn includes(references: &[NodeRef], node: &NodeRef) -> bool {
 }
 
 fn may_start(act: &Do, node: &NodeRef) -> bool {
-    let (Do::Start { node: nodes, .. } | Do::TryStart { node: nodes, .. } | Do::Restart { node: nodes, .. }) =
-        act
+    let (Do::Start { node: nodes, .. }
+    | Do::TryStart { node: nodes, .. }
+    | Do::Restart { node: nodes, .. }
+    | Do::Run { node: nodes, .. }) = act
     else {
         return false;
     };

@@ -5,8 +5,17 @@ use super::Do;
 impl Do {
     /// Whether it changes the deployment.
     #[must_use]
-    pub const fn is_change(&self) -> bool {
-        !matches!(self, Self::Wait { .. } | Self::Publish { .. })
+    pub fn is_change(&self) -> bool {
+        match self {
+            Self::Run { commands, .. } => commands.is_change(),
+            _ => !matches!(self, Self::Wait { .. } | Self::Publish { .. }),
+        }
+    }
+
+    /// Whether it only lets time pass, or asks a node.
+    #[must_use]
+    pub fn is_wait(&self) -> bool {
+        !self.is_change() && !matches!(self, Self::Publish { .. })
     }
 
     /// Whether it is something that happens to an operator, such as a crash.
@@ -27,7 +36,8 @@ impl Do {
             | Self::Revoke { .. }
             | Self::SkipDays { .. }
             | Self::Lie { .. } => true,
-            Self::Start { .. }
+            Self::Run { .. }
+            | Self::Start { .. }
             | Self::Stop { .. }
             | Self::Restart { .. }
             | Self::TryStart { .. }

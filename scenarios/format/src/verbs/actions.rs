@@ -3,6 +3,7 @@
 use super::{Verb, Verbs, plain, row, written};
 use crate::argument::{Bootstrap, Identity, Image};
 use crate::body::{Argument as _, Body};
+use crate::command::Script;
 use crate::env::Env;
 use crate::floors::{MinOperators, MinParticipants, MinServers};
 use crate::node::{NodeRef, Nodes};
@@ -16,6 +17,20 @@ use crate::words::{
 verbs! {
     /// What a step does. Several actions form a list and run in order.
     Do {
+        /// Runs command lines on machines, one machine after the other. A step's key `run` is its short form.
+        ///
+        /// ```toml
+        /// do.run = { node = "server-1", commands = "$ zipnet wait rounds" }
+        /// ```
+        Run = "run" {
+            /// The machines.
+            ///
+            /// Here `:all` selects those that have a node, up or down, with the leader last.
+            node: Nodes,
+            /// The commands, each after `$ `, and lines of their output.
+            commands: Script,
+        }
+
         /// Starts nodes that are down, without waiting for them to be ready.
         ///
         /// ```toml

@@ -3,6 +3,7 @@
 use super::{Verb, Verbs, plain, row, written};
 use crate::argument::StepId;
 use crate::body::{Argument as _, Body};
+use crate::env::Env;
 use crate::node::{NodeRef, Nodes};
 use crate::value::{Int, Span};
 use crate::words::{Cause, Foretold, LogEvent, Metric, Plan, Reason, Since};
@@ -10,6 +11,32 @@ use crate::words::{Cause, Foretold, LogEvent, Metric, Plan, Reason, Since};
 verbs! {
     /// What must be true at the end of a step.
     Check {
+        /// The process of each of these nodes runs with what the procedure was to give it. This states a goal.
+        ///
+        /// "New" compares with the node's first process.
+        ///
+        /// ```toml
+        /// check.runs-with = { node = "server:all", new_process = true, env = { ZIPNET_MIN_PARTICIPANTS = "4" } }
+        /// ```
+        RunsWith = "runs-with" {
+            /// The nodes.
+            node: Nodes,
+            /// Values of its variables. An empty string stands for an unset one.
+            env: Env,
+            /// Whether a step has restarted it.
+            new_process: Option<bool>,
+            /// Whether it runs an `upgrade`.
+            new_binary: Option<bool>,
+            /// Whether it has another identity.
+            new_key: Option<bool>,
+            /// Whether it has another address.
+            new_address: Option<bool>,
+            /// Its whole allow-list of servers.
+            servers: Option<Nodes>,
+            /// Its whole allow-list of clients.
+            clients: Option<Nodes>,
+        }
+
         /// Each of these nodes has exited with this code.
         ///
         /// The check does not wait, so it fails for a node that is still running. It also fails for a process that was

@@ -29,6 +29,7 @@ use super::process::Process;
 use super::proxy::NetworkProxy;
 use super::reader::Reader;
 use super::run::Interrupt;
+use super::site::shells::Shell;
 use super::tail::Tail;
 use crate::stopwatch::Stopwatch;
 
@@ -71,6 +72,7 @@ pub(super) struct Machines<'a> {
     pub(super) guests: Option<Guests>,
     pub(super) binaries: Binaries,
     pub(super) logs: PathBuf,
+    pub(super) shell: Shell,
     /// The network between them.
     pub(super) proxy: NetworkProxy,
     /// By deployment.
@@ -122,11 +124,12 @@ impl<'a> Machines<'a> {
             }
             readers.push(reader);
         }
+        let shell = Shell::new(state)?;
         let machine = |(node, member): (NodeId, &cast::Member)| Machine {
             build: binaries.own(),
             params: round_params(cast.deployment(node)),
             new_release: None,
-            state: state.join(&member.name),
+            state: shell.layout().state(&cast, node),
             stdout: logs.join(format!("{}.out", member.name)),
             log: Tail::new(logs.join(format!("{}.log", member.name))),
             process: None,
@@ -156,6 +159,7 @@ impl<'a> Machines<'a> {
             cast,
             binaries: binaries.clone(),
             logs: logs.to_owned(),
+            shell,
             proxy,
             readers,
             properties: Watch::new(named(scenario)),
@@ -316,6 +320,15 @@ impl<'a> Machines<'a> {
             nodes.retain(|node| self.get(*node).process.is_some() && !self.cast.is_relay(*node));
             let peers = self.cast.printed(&nodes, &|node| self.proxy.advertises(node).to_string());
             let Some(reader) = self.readers.get_mut(home) else { continue };
+            // Commands choose the round parameters, and the keys that may read.
+            if let Some(descriptor) =
+                nodes.iter().find_map(|node| self.cast.installed(*node)?.descriptor.as_ref())
+            {
+                let Some(key) = self.cast.reader_secret(home) else { continue };
+                reader
+                    .follow(build::settings(descriptor.params), &key)
+                    .map_err(|reason| broken("run a reader", &reason))?;
+            }
             let lines = reader.look(now, &peers).map_err(|reason| broken("run a reader", &reason))?;
             for line in lines {
                 self.broadcasts.read(home, &line).map_err(Stop::Breach)?;

@@ -116,15 +116,28 @@ impl Process {
     ) -> io::Result<Self> {
         let append =
             |path: &Path| -> io::Result<File> { OpenOptions::new().create(true).append(true).open(path) };
+        let mut command = Self::command(binary, arguments, environment)?;
+        Self::spawn(command.stdin(Stdio::null()).stdout(append(stdout)?).stderr(append(stderr)?))
+    }
+
+    /// The command for [`Self::spawn`], with exactly these variables.
+    pub(super) fn command(
+        binary: &Path,
+        arguments: &[&str],
+        environment: &BTreeMap<String, String>,
+    ) -> io::Result<Command> {
         let mut command = Command::new(own_binary()?);
         command
             .args(["guard", "--parent", &std::process::id().to_string(), "--"])
             .arg(binary)
             .args(arguments);
         command.env_clear().envs(environment);
-        command.stdin(Stdio::null()).stdout(append(stdout)?).stderr(append(stderr)?);
         // Ctrl-C must reach only the run, which then ends its nodes.
         command.process_group(0);
+        Ok(command)
+    }
+
+    pub(super) fn spawn(command: &mut Command) -> io::Result<Self> {
         Ok(Self { child: command.spawn()?, paused: false })
     }
 

@@ -6,6 +6,8 @@
 //! and the proxy is transparent to QUIC. Datagrams of one path keep their order unless the path reorders, and those that
 //! are sent together have the same latency. They wait for bandwidth in an unbounded queue.
 //!
+//! A command dials from a port of its own. Its datagrams are passed on at once, from a socket that the proxy opens for it.
+//!
 //! A run's addresses are private to it: the IP address is derived from this process's ID where loopback has many (Linux),
 //! and the ports are below the ephemeral range, so that no other socket takes the address of a node that is down.
 
@@ -84,7 +86,7 @@ struct Shared {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Carried {
     pub(super) passed: u64,
-    /// Lost, cut off, or from a sender outside the run.
+    /// Lost or cut off.
     pub(super) dropped: u64,
     pub(super) repeated: u64,
 }
@@ -113,6 +115,7 @@ impl NetworkProxy {
             sockets,
             random: random.fork("network"),
             watch: Stopwatch::start(),
+            visits: Vec::new(),
             links: BTreeMap::new(),
             under_way: BinaryHeap::new(),
             taken: 0,
@@ -225,6 +228,15 @@ struct Link {
     newest: Time,
 }
 
+/// The traffic between a node and a sender that is no node.
+#[derive(Debug)]
+struct Visit {
+    sender: SocketAddr,
+    node: NodeId,
+    /// It is connected to the node.
+    socket: UdpSocket,
+}
+
 /// The state of the proxy's thread.
 struct Carrier {
     shared: Arc<Shared>,
@@ -232,6 +244,7 @@ struct Carrier {
     listens: Vec<SocketAddr>,
     /// Where others reach it.
     sockets: Vec<UdpSocket>,
+    visits: Vec<Visit>,
     random: Random,
     watch: Stopwatch,
     links: BTreeMap<(NodeId, NodeId), Link>,
@@ -246,6 +259,7 @@ impl Carrier {
             for node in self.wait() {
                 self.take(node, &mut buffer);
             }
+            self.answer_visitors(&mut buffer);
             self.deliver();
         }
     }
@@ -257,8 +271,9 @@ impl Carrier {
     /// Waits until a datagram arrives or is due. Returns the nodes that have incoming datagrams.
     fn wait(&self) -> Vec<NodeId> {
         let due = self.under_way.peek().map_or(LOOK, |Reverse(next)| next.at.since(self.now()));
+        let sockets = self.sockets.iter().chain(self.visits.iter().map(|visit| &visit.socket));
         let mut asked: Vec<_> =
-            self.sockets.iter().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN)).collect();
+            sockets.map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN)).collect();
         match poll(&mut asked, due.min(LOOK)) {
             Ok(_) | Err(Errno::EINTR | Errno::EAGAIN) => {}
             Err(error) => panic!("waiting for datagrams failed: {error}"),
@@ -273,12 +288,31 @@ impl Carrier {
             let Some(socket) = self.sockets.get(to) else { return };
             // Nothing is left to read, or an earlier datagram hit a closed port, which counts as packet loss.
             let Ok((len, sender)) = socket.recv_from(buffer) else { return };
-            let Some(from) = self.listens.iter().position(|listens| *listens == sender) else {
-                self.shared.dropped.fetch_add(1, Ordering::Relaxed);
-                continue;
-            };
             let bytes = buffer.get(..len).unwrap_or_default();
-            self.judge(from, to, bytes);
+            match self.listens.iter().position(|listens| *listens == sender) {
+                Some(from) => self.judge(from, to, bytes),
+                // An error counts as packet loss.
+                None => drop(self.visit(sender, to).and_then(|socket| socket.send(bytes))),
+            }
+        }
+    }
+
+    fn visit(&mut self, sender: SocketAddr, node: NodeId) -> io::Result<&UdpSocket> {
+        if let Some(known) = self.visits.iter().position(|visit| visit.sender == sender && visit.node == node)
+        {
+            return Ok(&self.visits[known].socket);
+        }
+        let socket = UdpSocket::bind((self.listens[node].ip(), 0))?;
+        socket.connect(self.listens[node])?;
+        socket.set_nonblocking(true)?;
+        Ok(&self.visits.push_mut(Visit { sender, node, socket }).socket)
+    }
+
+    fn answer_visitors(&self, buffer: &mut [u8]) {
+        for Visit { sender, node, socket } in &self.visits {
+            while let Ok(len) = socket.recv(buffer) {
+                drop(self.sockets[*node].send_to(&buffer[..len], sender));
+            }
         }
     }
 

@@ -72,6 +72,16 @@ impl Reader {
         Ok(())
     }
 
+    /// Restarts it if these variables or this key are new to it.
+    pub(super) fn follow(&mut self, env: BTreeMap<String, String>, secret: &str) -> io::Result<()> {
+        if self.key.is_none() || env.iter().any(|(name, value)| self.env.get(name) != Some(value)) {
+            self.give_key(secret)?;
+            self.env.extend(env);
+            self.process = None;
+        }
+        Ok(())
+    }
+
     /// The argument with which a command reads as this reader does.
     pub(super) fn key_argument(&self) -> Option<String> {
         self.key.as_ref().map(|path| format!("--secret-file={}", path.display()))

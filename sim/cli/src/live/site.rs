@@ -3,6 +3,7 @@
 mod faults;
 mod processes;
 mod queries;
+pub(super) mod shells;
 
 use core::time::Duration;
 use std::collections::BTreeMap;

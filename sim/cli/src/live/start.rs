@@ -1,6 +1,10 @@
 //! Starts a node's process with its variables and files.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{DESCRIPTOR, METRICS};
 
 use zipnet_facts::VARIABLES;
 use zipnet_link::config::{Config, read_files};
@@ -47,8 +51,12 @@ impl Machines<'_> {
         // The property checkers need log lines of this level.
         env.insert("RUST_LOG".to_owned(), "trace".to_owned());
         env.retain(|_, value| !value.is_empty());
+        if self.cast.is_operated() {
+            self.adapt_installation(node, &mut env)?;
+        } else {
+            env.extend(build::settings(self.get(node).params));
+        }
         let params = self.get(node).params;
-        env.extend(build::settings(params));
         let node_build = self.get(node).build.node(params);
         for (variable, text) in
             self.cast.files(node, &env, params, &|node| self.proxy.advertises(node).to_string())
@@ -87,8 +95,10 @@ impl Machines<'_> {
         let config = config.map(|(config, _)| config);
         let group = config.as_ref().and_then(Config::group);
         let server_floor = config.as_ref().and_then(Config::server_floor);
-        self.move_server_list(node, &mut env)
-            .map_err(|reason| Refusal(format!("failed to write the server allow-list: {reason}")))?;
+        if !self.cast.is_operated() {
+            self.move_server_list(node, &mut env)
+                .map_err(|reason| Refusal(format!("failed to write the server allow-list: {reason}")))?;
+        }
         let machine = self.get_mut(node);
         machine.exit = None;
         machine.told_to_stop = false;
@@ -110,5 +120,27 @@ impl Machines<'_> {
             drop(self.show(node, Seen::Setting(Setting::ExemptsReaders)));
         }
         Ok(Started { group, liar: false })
+    }
+
+    /// Fits the variables that commands have installed to a host that all machines share.
+    fn adapt_installation(
+        &mut self,
+        node: NodeId,
+        env: &mut BTreeMap<String, String>,
+    ) -> Result<(), Refusal> {
+        // The process reads its files itself.
+        env.retain(|name, _| Variable::named(name).is_some() && name != METRICS);
+        let installation = self.cast.installed(node).expect("only an installed node is started");
+        let is_member = installation.files.is_member;
+        if let Some(params) = installation.descriptor.as_ref().map(|descriptor| descriptor.params) {
+            self.get_mut(node).params = params;
+        }
+        if is_member {
+            self.leave_out("the page of a member (zipnet-client runs in place of zipnet join)".to_owned());
+            // `zipnet join --install-service` waits for this file.
+            fs::write(Path::new(&env[DESCRIPTOR]).with_file_name("page-address"), "none\n")
+                .map_err(|reason| Refusal(format!("failed to write into a member's folder: {reason}")))?;
+        }
+        Ok(())
     }
 }

@@ -120,7 +120,7 @@ impl Mutation {
         };
         self.running -= 1;
 
-        let failure = outcome::of_failure(&run, &self.scenario);
+        let failure = outcome::of_failure(&run, &self.scenario, &self.mutants[index]);
         let mut runs = self.passed.remove(&index).unwrap_or_default();
         runs.push(run);
         match failure {

@@ -235,8 +235,15 @@ pub(crate) fn load(path: &Path) -> Result<(Scenario, String), Unreadable> {
 }
 
 fn checked(path: &Path, text: String) -> Result<(Scenario, String), Unreadable> {
-    let scenario = zipnet_scenarios_format::read(&path.display().to_string(), &text);
-    Ok((scenario.map_err(|diagnostics| Unreadable::Invalid { diagnostics })?, text))
+    let file = path.display().to_string();
+    let scenario = zipnet_scenarios_format::read(&file, &text)
+        .map_err(|diagnostics| Unreadable::Invalid { diagnostics })?;
+    let mistakes = zipnet_sim_engine::check_commands(&scenario).into_iter();
+    let diagnostics =
+        Vec::from_iter(mistakes.flat_map(|it| {
+            zipnet_scenarios_format::error_at(&file, &text, it.place, &it.expected, &it.found)
+        }));
+    if diagnostics.is_empty() { Ok((scenario, text)) } else { Err(Unreadable::Invalid { diagnostics }) }
 }
 
 /// Reads the text of a file, or of the built-in scenario with this [path](builtin_path).

@@ -10,7 +10,7 @@ use super::planned_stops;
 use crate::failure::StepResult;
 use crate::faults::{OPERATIONS_MAX, READER_OPERATIONS_MAX, READER_POWER_WAIT};
 use crate::run::Run;
-use crate::select::{self, Purpose};
+use crate::select::{self, Purpose, STILL_RUNNING};
 use crate::site::Site;
 use crate::site::cast::NodeId;
 use crate::vacuity::{Effect, StopKind};
@@ -208,7 +208,7 @@ async fn wait_for_power_failure<S: Site>(run: &mut Run<'_, S>, nodes: &[NodeId])
 /// Fails the step if a node is running, and so cannot do `what`.
 pub(super) fn require_down<S: Site>(run: &Run<'_, S>, node: NodeId, what: &str) -> StepResult {
     if run.cluster.is_up(node) {
-        let detail = format!("{} is running and cannot {what}", run.cluster.name(node));
+        let detail = format!("{} {STILL_RUNNING} {what}", run.cluster.name(node));
         return Err(run.failures().not_converged(Some(node), detail));
     }
     Ok(())

@@ -145,7 +145,7 @@ fn unpublished_servers(survey: &Survey<'_>, home: usize) -> Option<Note> {
         return None;
     }
     let statements = cast.statements(home);
-    let founders = Vec::from_iter(cast.operators(home).flat_map(|(_, servers)| servers));
+    let founders = Vec::from_iter(cast.operators(home).into_iter().flat_map(|(_, servers)| servers));
     let clients = cast.of_role(home, Role::Client);
     let pinned = Vec::from_iter(clients.flat_map(|client| cast.given_list(client, variable::SERVERS)));
     let roster = survey.observed.rounds().roster(home);

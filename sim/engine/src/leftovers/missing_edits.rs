@@ -10,6 +10,9 @@ use crate::site::cast::{Cast, NodeId};
 use crate::state::{Machines, PeerChange};
 
 pub(super) fn missing_edits(survey: &Survey<'_>) -> Vec<Note> {
+    if survey.cast.is_operated() {
+        return Vec::from_iter(replaced_disks(survey));
+    }
     let mut notes = outdated_variables(survey);
     notes.extend(missing_admissions(survey, Role::Server, ALLOWED_SERVERS, "allow-servers"));
     notes.extend(missing_admissions(survey, Role::Client, ALLOWED_CLIENTS, "allow-clients"));

@@ -61,6 +61,15 @@ pub(crate) struct UsedLog {
     pub(crate) first_round_at: Time,
     /// Its state was migrated, so the next log of its group inherits from it.
     pub(crate) is_migrated: bool,
+    /// Its newest record.
+    last: Option<(Round, Digest)>,
+}
+
+impl UsedLog {
+    /// The position of its newest record, as `zipnet archive --list` prints it.
+    pub(crate) fn position(&self) -> Option<String> {
+        self.last.map(|(round, record)| format!("{}:{round}:{record}", self.log))
+    }
 }
 
 /// The round that was finalized last.
@@ -191,13 +200,16 @@ impl Rounds {
     fn note_log(&mut self, reporter: &ObservedNode, now: Time, log: LogId) {
         let Some(group) = reporter.group() else { return };
         if self.logs.iter().all(|known| known.log != log) {
-            self.logs.push(UsedLog { group, log, first_round_at: now, is_migrated: false });
+            self.logs.push(UsedLog { group, log, first_round_at: now, is_migrated: false, last: None });
         }
     }
 
     fn finalize(&mut self, home: usize, now: Time, end: &RoundEnd) {
         if !self.finalized.insert((end.log, end.round)) {
             return;
+        }
+        if let Some(log) = self.logs.iter_mut().find(|known| known.log == end.log) {
+            log.last = log.last.max(Some((end.round, end.record)));
         }
         self.finalized_at.entry(home).or_default().push(now);
         let opened = self.headers.get(&end.header).map(|index| &self.opened[*index]);

@@ -17,11 +17,12 @@ use crate::failure::{Past, StepResult};
 use crate::observed::ObservedNode;
 use crate::queries;
 use crate::run::Run;
-use crate::select::{self, Purpose};
+use crate::select::{self, NO_SUBJECT, Purpose};
 use crate::site::cast::NodeId;
 use crate::site::{Judged, Site};
 use crate::vacuity::{effect_of_check, item_of};
 
+mod goals;
 mod ids;
 mod result;
 mod rounds;
@@ -92,8 +93,10 @@ impl Checks {
             Check::ExitCode { node: None, .. } | Check::AnnouncedDeparture { node: None }
                 if nodes.is_empty() =>
             {
-                let how = "there is no node to check, because the step has started, stopped or crashed none: give `node`";
-                Judged::Fails { node: None, how: how.to_owned() }
+                let how = format!(
+                    "{NO_SUBJECT}, because the step has started, stopped or crashed none: give `node`"
+                );
+                Judged::Fails { node: None, how }
             }
             Check::ExitCode { equals, .. } => {
                 check_each(cluster, nodes, |node| match cluster.site().exit(node) {
@@ -102,6 +105,7 @@ impl Checks {
                     None => Err("did not exit on its own".to_owned()),
                 })
             }
+            Check::RunsWith { .. } => goals::check(run, check, nodes).await?,
             Check::AnnouncedDeparture { .. } => announced_departure(run, nodes).await?,
 
             Check::Leaders { exactly } => {
@@ -200,7 +204,8 @@ async fn select_subjects<S: Site>(run: &mut Run<'_, S>, check: &Check) -> StepRe
                 None => Ok(run.progress.acted_on().iter().copied().collect()),
             };
         }
-        Check::LogEvent { node, .. }
+        Check::RunsWith { node, .. }
+        | Check::LogEvent { node, .. }
         | Check::NoLogEvent { node, .. }
         | Check::LogOrder { node, .. }
         | Check::Status { node, .. }

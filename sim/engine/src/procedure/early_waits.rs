@@ -2,7 +2,7 @@
 
 use zipnet_scenarios_format::node::{NodeRef, Nodes, Which};
 use zipnet_scenarios_format::scenario::{Step, Until};
-use zipnet_scenarios_format::verbs::{Condition, Do};
+use zipnet_scenarios_format::verbs::Condition;
 
 use super::waits;
 use crate::conditions::Wait;
@@ -93,7 +93,7 @@ fn waiting_step<'a>(progress: &Progress<'a>, index: usize) -> Option<&'a Step> {
     }
 
     // After a `wait`, a state that still holds is evidence. So is one that has survived a fault.
-    let has_wait = step.acts.iter().any(|action| matches!(action.verb, Do::Wait { .. }));
+    let has_wait = step.acts.iter().any(|action| action.verb.is_wait());
     if has_wait || !scenario.faults.is_empty() {
         return None;
     }

@@ -33,6 +33,11 @@ pub(super) fn takes_time_before<S: Site>(run: &Run<'_, S>, step: &Step) -> bool 
     run.scenario().schema == Schema::Two && is_operation && !follows_message
 }
 
+/// Whether a step goes on at another machine, whose operator also takes time.
+pub(super) fn takes_over(previous: &Do, next: &Do) -> bool {
+    matches!((previous, next), (Do::Run { node: one, .. }, Do::Run { node: other, .. }) if one != other)
+}
+
 pub(super) async fn take_time<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     let bound = pauses::bound(run.cluster.cast());
     let is_always_away = run.progress.chance().seed().is_multiple_of(3);

@@ -16,6 +16,8 @@ use zipnet_scenarios_format::node::{NodeRef, Role, Which};
 use zipnet_scenarios_format::scenario::{Deployment, Image};
 
 use self::hardening::Hardening;
+use self::installed::Operators;
+pub use self::installed::{Installation, ServiceFiles};
 use zipnet_sim_world::random::Random;
 use zipnet_sim_world::util::identity_of;
 
@@ -23,6 +25,7 @@ use super::effective::Effective;
 use crate::site::images::Images;
 
 mod hardening;
+mod installed;
 mod names;
 
 /// The index of a node among all nodes of the run.
@@ -38,6 +41,8 @@ pub struct Cast {
     pub images: Images,
     /// Set if the scenario is hardened.
     hardening: Option<Hardening>,
+    /// Set if commands write the nodes' files.
+    operated: Option<Operators>,
     /// By deployment: the server that starts a log if its disk is empty. It is a founder, or has no bootstrap peers.
     log_starters: Vec<Option<NodeId>>,
 }
@@ -69,6 +74,7 @@ pub struct Member {
     fresh: u32,
     /// A step has stopped it: no fault may start it.
     stopped_by_step: bool,
+    installed: Option<Installation>,
 }
 
 /// The bootstrap peers of a process.
@@ -114,12 +120,20 @@ impl Cast {
                         secret,
                         fresh: 0,
                         stopped_by_step: false,
+                        installed: None,
                     });
                 }
             }
         }
-        let mut cast =
-            Self { members, deployments, secrets, images, hardening: None, log_starters: Vec::new() };
+        let mut cast = Self {
+            members,
+            deployments,
+            secrets,
+            images,
+            hardening: None,
+            operated: scenario.is_operated().then(Operators::default),
+            log_starters: Vec::new(),
+        };
         cast.log_starters =
             (0..cast.deployments.len()).map(|home| cast.of_role(home, Role::Server).next()).collect();
         cast.connect_relays();
@@ -403,6 +417,9 @@ impl Cast {
         address: &dyn Fn(NodeId) -> String,
     ) -> BTreeMap<String, String> {
         let member = self.get(node);
+        if let Some(installation) = &member.installed {
+            return installation.files.variables.clone();
+        }
         let mut env = BTreeMap::new();
         for (name, text) in &member.env {
             let value = match Variable::named(name).map(|variable| variable.holds) {
@@ -497,13 +514,18 @@ impl Cast {
         self.has_founder() && self.log_starters[self.get(node).home] == Some(node)
     }
 
+    /// The server that starts a deployment's log, unless that has begun.
+    pub(crate) fn log_starter(&self, home: usize) -> Option<NodeId> {
+        self.log_starters[home]
+    }
+
     /// Chooses the server that starts a deployment's log. With `None`, none does.
     pub(crate) fn set_log_starter(&mut self, home: usize, server: Option<NodeId>) {
         self.log_starters[home] = server;
     }
 
     /// The nodes that a text of a variable names.
-    fn named(&self, text: &str) -> Vec<NodeId> {
+    pub(crate) fn named(&self, text: &str) -> Vec<NodeId> {
         let instances: Vec<_> =
             self.deployments.iter().skip(1).map(|deployment| deployment.name.as_str()).collect();
         let names = text.split(',').map(str::trim);

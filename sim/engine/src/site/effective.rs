@@ -1,5 +1,6 @@
 //! The value that a variable has for a node, however the scenario spells it.
 
+use core::fmt;
 use core::time::Duration;
 use std::collections::BTreeMap;
 
@@ -11,6 +12,16 @@ pub(crate) enum Effective<'a> {
     Unset,
     Time(Duration),
     Text(&'a str),
+}
+
+impl fmt::Display for Effective<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unset => f.write_str("unset"),
+            Self::Time(time) => f.write_str(&duration::canonical(*time)),
+            Self::Text(text) => f.write_str(text),
+        }
+    }
 }
 
 impl<'a> Effective<'a> {

@@ -72,6 +72,18 @@ pub(crate) struct Machine {
     pub(crate) bootstrap: Option<Hint>,
     /// The floors and the operators of the descriptor with which its latest process started.
     pub(crate) descriptor_terms: Option<([u32; 3], Vec<NodeId>)>,
+    /// What its first process ran with, and what its latest one does.
+    pub(crate) processes: Option<[Process; 2]>,
+}
+
+/// What a process runs with.
+#[derive(Clone, Debug)]
+pub(crate) struct Process {
+    pub(crate) peer: PeerId,
+    pub(crate) address: String,
+    pub(crate) is_upgraded: bool,
+    /// Whether a step has stopped an earlier process of its node.
+    pub(crate) follows_a_stop: bool,
 }
 
 #[derive(Debug)]
@@ -113,6 +125,11 @@ impl Machines {
 
     pub(crate) fn initial_setup(&self, node: NodeId) -> &InitialSetup {
         &self.initial[node]
+    }
+
+    /// Called when commands have installed a node's first files.
+    pub(crate) fn record_installation(&mut self, cast: &Cast, node: NodeId) {
+        self.initial[node] = InitialSetup::of(cast, node);
     }
 
     pub(crate) const fn peer_lists(&self) -> &PeerLists {
@@ -165,8 +182,13 @@ impl Machines {
         machine.descriptor_terms = cast.descriptor_terms(node);
     }
 
-    pub(crate) fn record_start(&mut self, node: NodeId) {
-        self.machines[node].has_state = true;
+    pub(crate) fn record_start(&mut self, node: NodeId, peer: PeerId, address: String, was_stopped: bool) {
+        let machine = &mut self.machines[node];
+        machine.has_state = true;
+        let earlier = machine.processes.take();
+        let follows_a_stop = earlier.as_ref().is_some_and(|[_, last]| was_stopped || last.follows_a_stop);
+        let process = Process { peer, address, is_upgraded: machine.binary.is_some(), follows_a_stop };
+        machine.processes = Some([earlier.map_or_else(|| process.clone(), |[first, _]| first), process]);
     }
 
     pub(crate) fn set_bootstrap(&mut self, node: NodeId, bootstrap: Hint) {

@@ -49,6 +49,7 @@ pub(crate) fn effect_of_check<S: Site>(
             let follows = previous.is_some_and(|previous| previous.id == *since);
             Effect::had_if(has_lasted || !follows, format!("no time had passed since the step {since} ended"))
         }
+        Check::RunsWith { .. } => Effect::Had,
         Check::SameLog { .. } => Effect::had_if(nodes.len() > 1, "it had only one server to compare"),
         Check::Metric { equals: None, at_least: Some(least), .. } if least.get() == 0 => {
             Effect::Missing("every value is at least 0".to_owned())

@@ -67,10 +67,11 @@ impl Processes for Machines {
     fn empty_disk(&mut self, node: NodeId) -> Result<(), Stop> {
         self.collector.hindered(node, self.simulation.now(), "a bad disk", true);
         let machine = self.get_mut(node);
-        machine.refused.clear();
+        machine.refused.borrow_mut().clear();
         machine.archive.iter().chain(&machine.history).for_each(Archive::clear);
         lock(&machine.progress).forget();
         machine.host.platter().replace();
+        self.show_state(node, false);
         self.collector.disk_lost(node, self.simulation.now());
         Ok(())
     }
@@ -161,12 +162,12 @@ impl Processes for Machines {
             }
             Order::Refuse { client, withdraw } => {
                 if withdraw {
-                    machine.refused.remove(&client);
+                    machine.refused.borrow_mut().remove(&client);
                 } else {
-                    machine.refused.insert(client);
+                    machine.refused.borrow_mut().insert(client);
                 }
                 if let Some(handle) = &machine.handle {
-                    handle.refuse(machine.refused.clone());
+                    handle.refuse(machine.refused.borrow().clone());
                     if machine.previous.is_some() {
                         self.collector.look(server, self.now(), Seen::Request(Request::Refuse));
                     }
@@ -213,7 +214,9 @@ impl Processes for Machines {
     }
 
     fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop> {
-        self.apply_description(node, list.admitted());
+        if !self.cast.is_operated() {
+            self.apply_description(node, list.admitted());
+        }
         let Some(handle) = self.get(node).handle.clone() else { return Ok(()) };
         let listed = &list.admitted() | &list.readers;
         self.collector.look(

@@ -15,9 +15,10 @@ use crate::deployment::rules::node::Kind;
 use crate::deployment::rules::plan::risk::Consent;
 use crate::deployment::rules::plan::{Effect, Step, order};
 use crate::descriptor;
+use crate::descriptor::commands::publish::{Publication, publish};
 use crate::descriptor::statements::Key;
 use crate::error::{CliError, bail};
-use crate::tools::{Publication, Tools};
+use crate::tools::Tools;
 use crate::writes::Files;
 
 /// Publish your planned statement, and remove a server that it replaces.
@@ -90,13 +91,15 @@ pub(crate) async fn run(
         let publication = Publication {
             statement,
             descriptor: &descriptor,
+            bootstrap: None,
             secret_file: secret_file.clone(),
+            refreshes: true,
             proxy: &arguments.proxy,
             is_forced: arguments.change.is_forced(),
             within: arguments.within,
             key: keys.iter().find(|key| key.identity.peer() == *operator),
         };
-        tools.publish(publication).await?;
+        publish(host, tools, &publication).await?;
     }
 
     let mut deployment = running::open(Files::lock(host, &arguments.folder)?).await?;

@@ -144,13 +144,18 @@ impl Processes for Machines<'_> {
     }
 
     fn allow_clients(&mut self, node: NodeId, list: ClientList) -> Result<(), Stop> {
+        if self.cast.is_operated() {
+            return Ok(());
+        }
         let written = self.put_file(node, zipnet_facts::variable::ALLOWED_CLIENTS, &list.to_string());
         written.map(drop).map_err(|reason| broken("write an allow-list", &reason))
     }
 
     fn allow_servers(&mut self, node: NodeId, servers: BTreeSet<PeerId>) -> Result<(), Stop> {
         let list = Vec::from_iter(servers.iter().map(PeerId::to_string)).join(",");
-        self.put_server_list(node, &list).map_err(|reason| broken("write an allow-list", &reason))?;
+        if !self.cast.is_operated() {
+            self.put_server_list(node, &list).map_err(|reason| broken("write an allow-list", &reason))?;
+        }
         self.show(node, Seen::Setting(Setting::AllowedServers(&servers)))
     }
 

@@ -1,9 +1,13 @@
 //! Decides whether the runs of a mutant notice its mistake.
 
+use zipnet_reports_format::Failure;
 use zipnet_reports_format::mutation::{MutantOutcome, MutantResult};
 use zipnet_reports_format::{Items, RunResult, Verdict};
+use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
+use zipnet_scenarios_format::scenario::Until;
+use zipnet_scenarios_format::verbs::Condition;
 use zipnet_scenarios_format::{Diagnostic, Scenario};
-use zipnet_sim_engine::NO_MATCH;
+use zipnet_sim_engine::is_impossible;
 
 use crate::sweep::judge::exceeded_in;
 
@@ -26,7 +30,7 @@ pub(super) fn of_invalid_file(errors: &[Diagnostic]) -> Judged {
 }
 
 /// What one run shows, unless it passes.
-pub(super) fn of_failure(run: &RunResult, scenario: &Scenario) -> Option<Judged> {
+pub(super) fn of_failure(run: &RunResult, scenario: &Scenario, mutant: &Mutant) -> Option<Judged> {
     let Some(failure) = &run.failure else {
         let finding = exceeded_in(run, &scenario.thresholds)?;
         let detail = format!("`{}` fails: {}", finding.property, finding.detail);
@@ -36,9 +40,11 @@ pub(super) fn of_failure(run: &RunResult, scenario: &Scenario) -> Option<Judged>
     let words = failure.detail.lines().next().unwrap_or(&failure.sentence);
     let property = &failure.property;
     let reason = words.trim_start_matches("not judged: ");
-    // A selector without a node is a fault of the file, and no harm to the deployment.
-    let (outcome, detail) = if words.starts_with(NO_MATCH) {
+    // Neither of the first two is any harm to the deployment.
+    let (outcome, detail) = if is_impossible(words) {
         (MutantOutcome::Invalid, format!("`{property}{NOT_JUDGED}{reason}"))
+    } else if only_repeats_its_action(run, failure, scenario, mutant) {
+        (MutantOutcome::Invalid, format!("`{property}` only waits for what its own action does"))
     } else if run.verdict != Verdict::Inconclusive {
         (MutantOutcome::Noticed, format!("`{property}` fails: {words}"))
     } else if LIMITS.contains(&property.as_str()) {
@@ -49,10 +55,29 @@ pub(super) fn of_failure(run: &RunResult, scenario: &Scenario) -> Option<Judged>
     Some(Judged { outcome, detail })
 }
 
+/// Whether a step has failed in a wait for a log line or an exit, which its action would have caused by itself. That
+/// action was omitted, or found nothing to do.
+fn only_repeats_its_action(run: &RunResult, failure: &Failure, scenario: &Scenario, mutant: &Mutant) -> bool {
+    let Some(index) = scenario.steps.iter().position(|step| step.id == failure.property) else {
+        return false;
+    };
+    let step = &scenario.steps[index];
+    let is_echo =
+        |until: &Until| matches!(until.condition, Condition::LogEvent { .. } | Condition::Exited { .. });
+    let fails_in_echo =
+        step.untils.iter().any(|until| is_echo(until) && u64::from(until.place.line) == failure.line);
+    let is_operation = StepKind::of_steps(scenario)[index] == StepKind::Operation;
+    let is_omitted =
+        mutant.step == index && matches!(mutant.mistake, Mistake::OmitAction(_) | Mistake::OmitNode(_));
+    let did_nothing =
+        run.items.without_effect().any(|item| item.id == step.id && item.what.starts_with("do."));
+    fails_in_echo && is_operation && (is_omitted || did_nothing)
+}
+
 /// The outcome of a stored result. Releases up to 0.1.4 called a mutant invalid if its run was inconclusive.
 pub(super) fn of_stored(result: &MutantResult) -> MutantOutcome {
     let reason = result.detail.split_once(NOT_JUDGED).map(|(_, reason)| reason);
-    let was_inconclusive = reason.is_some_and(|reason| !reason.starts_with(NO_MATCH));
+    let was_inconclusive = reason.is_some_and(|reason| !is_impossible(reason));
     if result.outcome == MutantOutcome::Invalid && was_inconclusive {
         MutantOutcome::Undecided
     } else {
@@ -94,7 +119,7 @@ mod tests {
     use crate::sweep::tests::failed;
 
     #[test]
-    fn only_a_selector_without_a_node_sets_a_run_aside() {
+    fn only_an_impossible_step_sets_a_run_aside() {
         let text = "schema = 1\ntitle = 't'\nprose = 'p'\n[topology]\nservers = 3\naggregators = 1\nclients = 2\n\
                     [[step]]\nid = 'a'\nsay = 's'\nuntil.leader = {}";
         let scenario = zipnet_scenarios_format::read("", text).unwrap();
@@ -103,11 +128,17 @@ mod tests {
             (Verdict::Inconclusive, "max_events", "more than 9 events happened", MutantOutcome::Undecided),
             (Verdict::Inconclusive, "a", "not judged: it was already true", MutantOutcome::Undecided),
             (Verdict::NotConverged, "a", "no node matches server:leader", MutantOutcome::Invalid),
+            (Verdict::NotConverged, "a", "server-1 is running and cannot be wiped", MutantOutcome::Invalid),
+            (Verdict::Violated, "a", "exit-code: there is no node to check", MutantOutcome::Invalid),
             (Verdict::NotConverged, "a", "timed out", MutantOutcome::Noticed),
         ] {
             let mut run = RunResult { verdict, ..failed(0, property) };
             run.failure.as_mut().unwrap().detail = detail.to_owned();
-            assert_eq!(of_failure(&run, &scenario).unwrap().outcome, expected, "{detail}");
+            assert_eq!(
+                of_failure(&run, &scenario, &Mutant { step: 0, mistake: Mistake::SkipStep }).unwrap().outcome,
+                expected,
+                "{detail}"
+            );
         }
     }
 }

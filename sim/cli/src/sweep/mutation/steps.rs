@@ -2,12 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zipnet_facts::variable::COMMITTEE_SECRET;
 use zipnet_reports_format::mutation::{MutantOutcome, MutantResult, MutatedStep, Need};
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::mutation::{Mistake, Mutant, StepKind};
-use zipnet_scenarios_format::scenario::Step;
-use zipnet_scenarios_format::verbs::Do;
 
 use super::outcome;
 
@@ -35,11 +32,13 @@ pub(super) fn judge(
             _ if own.is_empty() => Need::Assertion,
             _ if tried.len() < own.len() || remedy.is_some() => Need::Undecided,
             None => Need::Needed,
+            // It only observes, and no change is known to depend on that.
+            Some(_) if kind == StepKind::Wait => Need::Assertion,
             Some(_) if step.precaution.is_some() => Need::Precaution,
             Some(_) => Need::Unverified,
         };
         let advice = match gap {
-            Some(mistake) if need == Need::Unverified => Some(advice(step, kind, mistake)),
+            Some(mistake) if need == Need::Unverified => Some(advice(kind, mistake)),
             Some(_) | None => remedy,
         };
         steps.push(MutatedStep {
@@ -84,80 +83,11 @@ fn find_gap<'a>(kind: StepKind, tried: &[Tried<'a>]) -> Option<&'a Mistake> {
 }
 
 /// What a scenario lacks that does not notice this omission.
-fn advice(step: &Step, kind: StepKind, omission: &Mistake) -> String {
-    let remedy = match kind {
-        StepKind::Incident => "Wait for the symptom of this incident, or check it.".to_owned(),
-        StepKind::Wait => {
-            "Add a fault that makes this wait longer, such as a partition, and check the outcome at the end."
-                .to_owned()
-        }
-        StepKind::Operation | StepKind::Assertion => later_check(step, omission),
+fn advice(kind: StepKind, omission: &Mistake) -> String {
+    let remedy = match omission {
+        _ if kind == StepKind::Incident => "Wait for the symptom of this incident, or check it.".to_owned(),
+        Mistake::OmitNode(node) => format!("State the goal for {node} too, in a later step."),
+        _ => "State its goal in a later step, for example with `check.runs-with`.".to_owned(),
     };
-
     format!("{remedy} If no run can show the need, say why in the step's `precaution`.")
-}
-
-fn later_check(step: &Step, omission: &Mistake) -> String {
-    let omitted = match omission {
-        Mistake::OmitAction(index) => &step.acts[*index..=*index],
-        _ => &step.acts[..],
-    };
-
-    // A stop, start or restart usually serves another action of its step.
-    let is_auxiliary =
-        |action: &&Do| matches!(action, Do::Stop { .. } | Do::Start { .. } | Do::Restart { .. });
-    let (auxiliary, main): (Vec<_>, Vec<_>) =
-        omitted.iter().map(|action| &action.verb).partition(is_auxiliary);
-    let assertion = main.into_iter().chain(auxiliary).find_map(assertion_for);
-
-    let assertion = assertion.unwrap_or("check what it achieves");
-    match omission {
-        Mistake::OmitNode(node) => format!("In a later step, {assertion}. Include {node}."),
-        _ => format!("In a later step, {assertion}."),
-    }
-}
-
-/// How a scenario can see the consequence of an action.
-fn assertion_for(action: &Do) -> Option<&'static str> {
-    Some(match action {
-        Do::Start { .. } | Do::TryStart { .. } => {
-            "require the node's part, as with `registry`, `roster` or `readiness`"
-        }
-        Do::Stop { .. } => "check what needs the node to be down, such as a server's absence from `voters`",
-        Do::Restart { .. } => "check what only a new process does",
-        Do::SetEnv { env, .. } if env.get(COMMITTEE_SECRET).is_some() => {
-            "check that the group has changed, with `group-id`"
-        }
-        Do::ChangeAddress { .. } => "require rounds; but a node also works where it was",
-        Do::SetEnv { .. } => {
-            "cause what the old value would have allowed or prevented, such as a dropped peer's return"
-        }
-        Do::SetDescriptor { .. } => {
-            "cause what the old descriptor would have allowed or prevented, such as rounds after a resignation"
-        }
-        Do::Upgrade { .. } => {
-            "check what the new build changes, as with `group-id`, or stop admitting the old image"
-        }
-        Do::Wipe { .. } => "check that nothing is left on the disk, with `wiped`",
-        Do::Retire { .. } | Do::Suspect { .. } => {
-            "check that the server has no vote, with `voters` and `roster`"
-        }
-        Do::Approve { .. } => "require rounds from the new aggregator, before any restart approves it too",
-        Do::Refuse { withdraw: false, .. } => "check that the client stays out, with `registry`",
-        Do::Refuse { withdraw: true, .. } => "wait until the client is back, with `registered`",
-        Do::AllowClients { .. } => {
-            "check who takes part with the metric `zipnet_round_participants`, or start a removed client"
-        }
-        Do::AllowServers { .. } => "require a new server's vote with `voters`, or start a removed server",
-        Do::PublishStatement { .. } => {
-            "stop the servers that it replaces. Clients also learn an aggregator's address from any server"
-        }
-        Do::TransferLeadership { .. } => "stop the former leader, and bound the pause with `max_pause`",
-        Do::Admit { .. } => {
-            "start a guest whose image this admits or excludes, and check it with `refused` or `roster`"
-        }
-        Do::FetchCollateral { .. } => "let the old collateral expire with `skip-days`, and require rounds",
-        Do::Heal { .. } => "require rounds from the nodes that were cut off",
-        _ => return None,
-    })
 }

@@ -88,6 +88,9 @@ fn is_tolerant_action(action: &Do) -> bool {
         | Do::Approve { .. }
         | Do::PublishStatement { .. }
         | Do::Retire { dead: false, .. } => true,
+        Do::Run { node, commands } => {
+            !has_client(node) && commands.0.iter().all(|command| command.output.is_empty())
+        }
         Do::SetEnv { node, env } | Do::Start { node, env, .. } => {
             !has_client(node) && [MIN_PARTICIPANTS, MAX_ABSENT].iter().all(|floor| env.get(floor).is_none())
         }
@@ -117,6 +120,7 @@ const fn is_tolerant_check(check: &Check) -> bool {
     matches!(
         check,
         Check::ExitCode { .. }
+            | Check::RunsWith { .. }
             | Check::GroupId { .. }
             | Check::LogId { .. }
             | Check::SameLog { .. }

@@ -17,7 +17,7 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
-    SERVERS, UNIVERSE,
+    SECRET, SERVERS, UNIVERSE,
 };
 use zipnet_link::config::ClientList;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
@@ -214,7 +214,9 @@ impl Cast {
         params: RoundParams,
         address: &dyn Fn(NodeId) -> String,
     ) -> Vec<(&'static str, String)> {
-        let Some(hardening) = &self.hardening else { return Vec::new() };
+        let Some(hardening) = self.hardening.as_ref().filter(|_| !self.is_operated()) else {
+            return Vec::new();
+        };
         // A node that moves to another instance takes that one's descriptor.
         let is_joined = |deployment| env.get(INSTANCE) == Some(&instance_of(deployment));
         let home = self.deployments.iter().position(is_joined).unwrap_or(self.get(node).home);
@@ -235,6 +237,9 @@ impl Cast {
     /// The content of a node's client allow-list, if it has one.
     #[must_use]
     pub fn client_list(&self, node: NodeId) -> Option<ClientList> {
+        if self.is_operated() {
+            return self.installed(node)?.clients.clone();
+        }
         let pending = self.pending_clients(node);
         let counted = &self.allow_list(node, Role::Client)? - &pending;
         let accepted = self.accepted_clients(node);
@@ -250,6 +255,12 @@ impl Cast {
     /// The listed key that all readers of a deployment share, if it is private.
     #[must_use]
     pub fn reader_secret(&self, home: usize) -> Option<String> {
+        if self.is_operated() {
+            // Such a deployment lists no readers, so they use the first member's key.
+            let member = self.of_role(home, Role::Client).find_map(|client| self.installed(client))?;
+            let is_private = member.descriptor.as_ref()?.is_private;
+            return member.files.variables.get(SECRET).filter(|_| is_private).cloned();
+        }
         let first = self.of_role(home, Role::Server).next()?;
         self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))
     }
@@ -332,7 +343,11 @@ impl Cast {
 
     /// The operator, server and participant floors in the descriptor that a node was given last, and its operators.
     pub(crate) fn descriptor_terms(&self, node: NodeId) -> Option<([u32; 3], Vec<NodeId>)> {
-        let (home, original) = (self.get(node).home, Revision::default());
+        if self.is_operated() {
+            return self.installed_terms(node);
+        }
+        let home = self.get(node).home;
+        let original = Revision::default();
         let revision = self.hardening.as_ref()?.revisions.get(&node).unwrap_or(&original);
         let operators = self.first_statements_of(home, &revision.operators).map(|(first, _)| first);
         Some((self.floors_in(home, revision), operators.collect()))
@@ -402,6 +417,14 @@ impl Cast {
 
     /// The peers of a role that the latest process of a node admits. `None` if it has no such list.
     pub(crate) fn allow_list(&self, node: NodeId, role: Role) -> Option<BTreeSet<PeerId>> {
+        if self.is_operated() {
+            let installation = self.installed(node)?;
+            return match role {
+                Role::Server => installation.servers.clone(),
+                Role::Client => installation.clients.as_ref().map(ClientList::admitted),
+                Role::Aggregator => None,
+            };
+        }
         let in_file = |lists: fn(&Hardening) -> &LiteMap<NodeId, BTreeSet<PeerId>>| {
             let hardening = self.hardening.as_ref()?;
             Some(lists(hardening).get(&node).cloned().unwrap_or_else(|| self.first_list(node, role)))
@@ -419,14 +442,24 @@ impl Cast {
     }
 
     /// The key of each operator of a deployment, and the servers that its first statement names.
-    pub(crate) fn operators(&self, home: usize) -> impl Iterator<Item = (PeerId, Vec<PeerId>)> {
-        self.first_statements(home).map(|(first, servers)| {
+    pub(crate) fn operators(&self, home: usize) -> Vec<(PeerId, Vec<PeerId>)> {
+        if let Some(statements) = self.installed_statements() {
+            let named =
+                |(_, it): (_, &Statement)| (it.operator, it.declares.servers.iter().copied().collect());
+            return statements.into_iter().map(named).collect();
+        }
+        let named = |(first, servers): (_, Vec<(_, PeerId)>)| {
             (self.operator_key(first).peer(), servers.into_iter().map(|(_, peer)| peer).collect())
-        })
+        };
+        self.first_statements(home).map(named).collect()
     }
 
     /// Each operator of a deployment by its first server, with the servers in its last statement.
     pub(crate) fn statements(&self, home: usize) -> Vec<(NodeId, Vec<NodeId>)> {
+        if let Some(statements) = self.installed_statements() {
+            let named = |(first, it): (_, &Statement)| (first, self.nodes_of(&it.declares.servers).collect());
+            return statements.into_iter().map(named).collect();
+        }
         let named = |first| self.hardening.as_ref().and_then(|it| it.named.get(&first).cloned());
         let nodes = |servers: Vec<(NodeId, PeerId)>| servers.into_iter().map(|(node, _)| node).collect();
         self.first_statements(home)
@@ -492,7 +525,8 @@ impl Cast {
         until: BTreeMap<LogId, Round>,
     ) -> History {
         let (key, open) = (self.operator_key(operator), |servers| Term { servers, until: BTreeMap::new() });
-        let own = self.operators(self.get(operator).home).filter(|(peer, _)| *peer == next.operator);
+        let own =
+            self.operators(self.get(operator).home).into_iter().filter(|(peer, _)| *peer == next.operator);
         let first = open(own.flat_map(|(_, servers)| servers).collect());
         let hardening = self.hardening.as_mut().expect("only then is there an operator");
         let terms = hardening.terms.entry(operator).or_insert_with(|| [(1, first)].into());
@@ -563,6 +597,9 @@ impl Cast {
 
     /// The pending clients on a node's allow-list that a server counts once they take part.
     pub(crate) fn accepted_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
+        if let Some(list) = self.installed(node).and_then(|it| it.clients.as_ref()) {
+            return list.accepted.clone();
+        }
         self.hardening
             .as_ref()
             .and_then(|hardening| hardening.accepted.get(&node))
@@ -573,6 +610,9 @@ impl Cast {
     /// The pending clients on a node's allow-list.
     #[must_use]
     pub fn pending_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
+        if let Some(list) = self.installed(node).and_then(|it| it.clients.as_ref()) {
+            return list.pending.clone();
+        }
         self.hardening
             .as_ref()
             .and_then(|hardening| hardening.pending.get(&node))
