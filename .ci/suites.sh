@@ -12,7 +12,8 @@ stage_sweeps() {
   mapfile -t faults < <(grep --extended-regexp --files-without-match '^tags = .*"(long|generated)"' scenarios/faults/*.toml)
   mapfile -t regressions < <(grep --files-without-match '^tags = .*"long"' scenarios/regressions/*.toml)
   "$simulator" doctor
-  sweep short-runbooks scenarios/runbooks --seeds 2 --check-determinism 0.02
+  sweep short-runbooks scenarios/runbooks --seeds 2 --check-determinism 0.02 --results out/short-runbooks.jsonl
+  python3 .ci/pauses.py out/short-runbooks.jsonl
   sweep short-regressions "${regressions[@]}" --seeds 8 "${once[@]}"
   sweep short-coded-regressions "${regressions[@]/#/coded:}" --seed 1 --check-determinism 0.02
   sweep short-misuse scenarios/misuse --control --seeds 5 "${once[@]}"

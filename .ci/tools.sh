@@ -56,13 +56,13 @@ lint_python() {
   mkdir -p target/tools
   (
     flock 9
-    if ! cmp --silent .ci/manual/requirements.txt "$python_tools/requirements.txt"; then
+    if ! cmp --silent .ci/requirements.txt "$python_tools/requirements.txt"; then
       python3 -m venv --clear "$python_tools"
-      "$python_tools/bin/pip" install --quiet --disable-pip-version-check --requirement .ci/manual/requirements.txt
-      cp .ci/manual/requirements.txt "$python_tools"
+      "$python_tools/bin/pip" install --quiet --disable-pip-version-check --requirement .ci/requirements.txt
+      cp .ci/requirements.txt "$python_tools"
     fi
-    "$python_tools/bin/ruff" check --quiet --no-cache --config .ci/manual/ruff.toml "$@"
-    "$python_tools/bin/ruff" format --quiet --no-cache --config .ci/manual/ruff.toml --diff "$@"
+    "$python_tools/bin/ruff" check --quiet --no-cache --config .ci/ruff.toml "$@"
+    "$python_tools/bin/ruff" format --quiet --no-cache --config .ci/ruff.toml --diff "$@"
     "$python_tools/bin/mypy" --strict --no-error-summary --cache-dir "$python_tools/mypy" --exclude cluster/tests.py "$@"
   ) 9>"$python_tools.lock"
 }

@@ -8,6 +8,10 @@ use zipnet_scenarios_format::scenario::Expectation;
 use zipnet_scenarios_format::words::{Guard, Property, Word as _};
 use zipnet_scenarios_format::{Scenario, list, read, schema, verbs};
 
+#[expect(dead_code, reason = "other crates use the rest")]
+#[path = "../../core/facts/src/manual.rs"]
+mod manual;
+
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -125,6 +129,22 @@ fn the_runbook_names_are_the_procedure_pages() {
 }
 
 #[test]
+fn the_reference_of_procedures_is_current() {
+    let pages = std::fs::read_dir(root().join("../docs/procedures")).expect("the manual has procedures");
+    let names = pages.filter_map(|page| Some(page.ok()?.file_name().to_str()?.strip_suffix(".md")?.to_owned()));
+    for name in names.filter(|name| name != "README") {
+        let page = format!("procedures/{name}");
+        let text = contents(&root().join(format!("../docs/{page}.md")));
+        let part = text.lines().find_map(|line| line.strip_prefix("<!-- begin generated: ")?.strip_suffix(" -->"));
+        let part = part.unwrap_or_else(|| panic!("{page} names no runbook"));
+
+        let runbook = load(&root().join(format!("{part}.toml")));
+        assert_eq!(runbook.runbook.as_deref(), Some(page.as_str()), "{part} is another procedure");
+        manual::assert_current(&format!("../{page}.md"), part, &runbook.to_markdown());
+    }
+}
+
+#[test]
 fn each_property_has_a_canary() {
     let canaries: Vec<_> =
         folder("canaries").iter().map(|path| load(path).canary.expect("a canary")).collect();
@@ -152,40 +172,43 @@ fn every_verb_is_used() {
     }
 }
 
+const ROLLING: &str = "02-rolling-restart-client-floor";
+const SECRET: &str = "06-rotate-committee-secret-open";
+
 /// A runbook, the id of one of its steps, and what that step must do or wait for. A runbook's rows are in order.
 const ESSENTIAL_STEPS: &[(&str, &str, &[&str])] = &[
-    ("01-cold-start", "first", &[r#"bootstrap = "none""#, r#"event = "booting""#]),
-    ("01-cold-start", "others", &[r#"bootstrap = "server-1""#]),
-    ("01-cold-start", "healthy", &[r#""opening-round""#, r#""partial-submitted", "round-finalized""#]),
-    ("01-cold-start", "healthy", &[r#"name = "mosaik_groups_leader_is_local", equals = 1"#]),
-    ("02-rolling-restart", "swap", &[r#"for_each = "server""#, r#"signal = "TERM", within = "5s""#]),
-    ("02-rolling-restart", "replace", &[r#"upgrade = { node = "server:each" }"#]),
-    ("02-rolling-restart", "start-again", &["do.start", r#"identity = "same""#]),
-    ("02-rolling-restart", "settle", &["until.leader"]),
-    ("02-rolling-restart", "back", &[r#"with = "swap""#, r#"event = "round-finalized""#]),
-    ("03-add-server", "start", &[r#"identity = "fresh""#, r#"bootstrap = "server:any""#]),
-    ("03-add-server", "caught-up", &[r#"node = "server-4", event = "round-finalized""#]),
-    ("03-add-server", "registries", &["registry = { servers = 4", "roster = { count = 4"]),
-    ("04-remove-server", "announce", &["retire = {", r#"wait = { for = "15s" }"#]),
-    ("04-remove-server", "terminate", &["do.stop", r#"signal = "TERM""#]),
-    ("04-remove-server", "verify", &["voters = { count = 3", "rounds-finalized"]),
-    ("04-remove-server", "wipe", &["do.wipe", "opens-no-past-round"]),
+    ("01-cold-start-open", "first", &["server-1$ systemctl enable --now", r#"event = "booting""#]),
+    ("01-cold-start-open", "others", &["ZIPNET_BOOTSTRAP=$server1@"]),
+    ("01-cold-start-open", "healthy", &[r#""opening-round""#, r#""partial-submitted", "round-finalized""#]),
+    ("01-cold-start-open", "healthy", &[r#"name = "mosaik_groups_leader_is_local", equals = 1"#]),
+    (ROLLING, "swap", &[r#"for_each = "server""#, r#"signal = "TERM", within = "5s""#]),
+    (ROLLING, "replace", &[r#"upgrade = { node = "server:each" }"#]),
+    (ROLLING, "start-again", &["do.start", r#"identity = "same""#]),
+    (ROLLING, "settle", &["until.leader"]),
+    (ROLLING, "back", &[r#"with = "swap""#, r#"event = "round-finalized""#]),
+    ("03-add-server-open", "start", &[r#"identity = "fresh""#, r#"bootstrap = "server:any""#]),
+    ("03-add-server-open", "caught-up", &[r#"node = "server-4", event = "round-finalized""#]),
+    ("03-add-server-open", "registries", &["registry = { servers = 4", "roster = { count = 4"]),
+    ("04-remove-server-open", "announce", &["retire = {", r#"wait = { for = "15s" }"#]),
+    ("04-remove-server-open", "terminate", &["do.stop", r#"signal = "TERM""#]),
+    ("04-remove-server-open", "verify", &["voters = { count = 3", "rounds-finalized"]),
+    ("04-remove-server-open", "wipe", &["do.wipe", "opens-no-past-round"]),
     ("05-rotate-long-term-key-open", "remove", &[r#"do.stop = { node = "server-3" }"#]),
     ("05-rotate-long-term-key-open", "add", &["do.start", r#"identity = "fresh""#]),
     ("05-rotate-long-term-key-open", "verify", &["group-id", "changed = false"]),
-    ("06-rotate-committee-secret", "stop-clients", &[r#"do.stop = { node = "client:all" }"#]),
-    ("06-rotate-committee-secret", "stop", &[r#"stop = { node = "aggregator:all""#]),
-    ("06-rotate-committee-secret", "stop", &[r#"stop = { node = "server:all""#]),
-    ("06-rotate-committee-secret", "distribute", &[r#""server:all""#, "ZIPNET_COMMITTEE_SECRET"]),
-    ("06-rotate-committee-secret", "committee-first", &[r#"do.start = { node = "server:all" }"#]),
-    ("06-rotate-committee-secret", "then-aggregator", &[r#"do.start = { node = "aggregator:all" }"#]),
-    ("06-rotate-committee-secret", "then-clients", &[r#"do.start = { node = "client:all" }"#]),
-    ("07-change-round-parameters", "committee-first", &["group-id", "changed = true"]),
+    (SECRET, "stop-clients", &[r#"do.stop = { node = "client:all" }"#]),
+    (SECRET, "stop", &[r#"stop = { node = "aggregator:all""#]),
+    (SECRET, "stop", &[r#"stop = { node = "server:all""#]),
+    (SECRET, "distribute", &[r#""server:all""#, "ZIPNET_COMMITTEE_SECRET"]),
+    (SECRET, "committee-first", &[r#"do.start = { node = "server:all" }"#]),
+    (SECRET, "then-aggregator", &[r#"do.start = { node = "aggregator:all" }"#]),
+    (SECRET, "then-clients", &[r#"do.start = { node = "client:all" }"#]),
+    ("07-change-round-parameters-open", "committee-first", &["group-id", "changed = true"]),
     ("08-rebuild-tdx-image", "accept-both", &["do.admit", r#"images = ["v1", "v2"]"#]),
     ("08-rebuild-tdx-image", "boot", &[r#"node = "server:each", image = "v2""#]),
     ("08-rebuild-tdx-image", "drop-old", &[r#"do.admit = { images = ["v2"] }"#]),
     ("09-retire-and-replace", "stand-up", &[r#"start = { node = "v2-server:all""#]),
-    ("09-retire-and-replace", "retire", &[r#"do.stop = { node = "server:all""#]),
+    ("09-retire-and-replace", "retire", &["server-1..3,aggregator-1$ systemctl disable --now"]),
     ("09-retire-and-replace", "old-name", &[r#"cause = "connect-timeout""#]),
     ("09-retire-and-replace", "rebuild", &[r#"ZIPNET_INSTANCE = "acme.mainnet.v2""#]),
     ("11-stuck-rounds", "counted", &[r#"name = "zipnet_client_registry_size""#]),

@@ -1,5 +1,5 @@
-//! Keeps the generated parts of the pages in `docs/reference` equal to their sources. The tests of several crates
-//! include this file.
+//! Keeps the generated parts of the manual equal to their sources. Pages are named relative to `docs/reference`. The
+//! tests of several crates include this file.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -22,7 +22,7 @@ pub(crate) fn assert_current(page: &str, part: &str, text: &str) {
     if stored != current {
         assert!(
             env::var_os("UPDATE").is_some(),
-            "the part `{part}` of docs/reference/{page} differs from its source. Edit the source, and run\n\
+            "the part `{part}` of {page} differs from its source. Edit the source, and run\n\
              UPDATE=1 cargo test --workspace the_reference_of"
         );
         fs::write(path, current).expect("the page can be written");

@@ -271,7 +271,9 @@ mod tests {
         for role in Role::ALL {
             command(role).debug_assert();
         }
-        let flag = |name| argument(Variable::named(name).unwrap()).get_long().unwrap().to_owned();
+        let flag = |name| {
+            argument(zipnet_facts::variable::Variable::named(name).unwrap()).get_long().unwrap().to_owned()
+        };
         assert_eq!([flag("ZIPNET_ROUND_PERIOD"), flag("RUST_LOG")], ["round-period", "log"]);
     }
 

@@ -168,6 +168,14 @@ impl Pattern {
         })
     }
 
+    /// The part of `output` that follows the first matching line.
+    #[must_use]
+    pub fn after<'a>(&self, output: &'a str) -> &'a str {
+        let earlier = output.split_inclusive('\n').take_while(|line| self.find(line).is_none());
+        let rest = &output[earlier.map(str::len).sum::<usize>()..];
+        rest.split_once('\n').map_or("", |(_, after)| after)
+    }
+
     fn parts(&self) -> Option<(&str, &str, &str)> {
         let (before, rest) = self.0.split_once('<')?;
         let (name, after) = rest.split_once('>')?;

@@ -108,8 +108,9 @@ pub(crate) async fn act<S: Site>(run: &mut Run<'_, S>, action: &Do) -> StepResul
         Do::Upgrade { node, image, .. } => {
             platforms::upgrade(run, node, platforms::binary_of(action), image.as_ref()).await
         }
-        Do::Admit { node, images, number } => {
-            platforms::admit(run, node, images, number.map(|number| number.get())).await
+        Do::Admit { node, images, number, first_retires_in_days } => {
+            let days = first_retires_in_days.map(|days| days.get());
+            platforms::admit(run, node, images, number.map(|number| number.get()), days).await
         }
         Do::Platform { node, state } => platforms::set_state(run, node, *state).await,
         Do::Revoke { node } => platforms::revoke(run, node).await,

@@ -44,15 +44,15 @@ pub(crate) fn draw_leaders<S: Site>(run: &mut Run<'_, S>) {
 
 /// Creates the deployment with the commands of the procedure "Start an instance", for the nodes that are not `down`.
 pub(crate) async fn run_commands<S: Site>(run: &mut Run<'_, S>) -> StepResult {
+    install_package(run);
     let cast = run.cluster.cast();
     let founders = Vec::from_iter((0..cast.len()).filter(|node| cast.starts(*node)));
     let Some(first) = cast.log_starter(MAIN).filter(|_| run.scenario().is_founded_by_commands()) else {
         return Ok(());
     };
 
-    let requests = String::from_iter(founders.iter().map(|node| format!(" {}.request", cast.name(*node))));
     let create = format!(
-        "$ zipnet deployment create $dir{requests}{} --start\n\
+        "$ zipnet deployment create $dir *.request{} --start\n\
          fingerprint: <fingerprint>\n\
          $ cp $dir/{{deployment.toml,descriptor.json,member-names,server/committee-secret}} .",
         creation_flags(run.scenario())
@@ -73,9 +73,23 @@ pub(crate) async fn run_commands<S: Site>(run: &mut Run<'_, S>) -> StepResult {
     Ok(())
 }
 
+/// Creates the folders that a machine has before its first command.
+fn install_package<S: Site>(run: &Run<'_, S>) {
+    let site = run.cluster.site();
+    if !site.cast().is_operated() {
+        return;
+    }
+    for (node, _) in site.cast().all() {
+        for folder in ["root", "etc/zipnet"] {
+            // A command that needs the folder reports that it is missing.
+            _ = site.files().create_folder(&site.layout().root(site.cast(), node).join(folder));
+        }
+    }
+}
+
 fn request(cast: &Cast, node: NodeId) -> String {
     let (kind, key) = match cast.get(node).role {
-        Role::Client => return "$ zipnet join --instance $name --request-to $node.request".to_owned(),
+        Role::Client => return "$ zipnet join --instance $name --request-to $USER.request".to_owned(),
         Role::Server => ("server", " --key ~/operator.key"),
         Role::Aggregator if cast.is_relay(node) => ("relay", ""),
         Role::Aggregator => ("aggregator", ""),

@@ -70,7 +70,12 @@ fn begin_loop<S: Site>(run: &mut Run<'_, S>, for_each: &ForEach, body: &[Step]) 
         ForEach::Role(role) => run.cluster.running(MAIN, *role),
         ForEach::Nodes(nodes) => nodes.iter().filter_map(|node| cast.find(node)).collect(),
     };
-    let nodes = select::without_exceptions(run, &body[0], nodes);
+    let mut nodes = select::without_exceptions(run, &body[0], nodes);
+    let is_command = |verb: &Do| matches!(verb, Do::Run { .. });
+    let has_commands = body.iter().flat_map(|step| &step.acts).any(|action| is_command(&action.verb));
+    if has_commands && matches!(for_each, ForEach::Role(_)) {
+        nodes.sort_by_key(|node| run.cluster.leader(MAIN) == Some(*node));
+    }
 
     let cast = run.cluster.cast();
     if body.iter().any(|step| run.scenario().executes(step)) {

@@ -273,6 +273,8 @@ pub enum PlatformChange {
         images: Vec<Image>,
         /// Defaults to the previous manifest's number plus one.
         number: Option<u64>,
+        /// When the first image is retired, if that is earlier than usual.
+        first_retires_in_days: Option<u64>,
     },
     /// The platform state of the machines changes.
     State(words::Platform),

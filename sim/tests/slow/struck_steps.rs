@@ -26,7 +26,7 @@ const PROCEDURES: [&str; 15] = [
     "runbooks/04-remove-server.toml",
     "runbooks/05-rotate-long-term-key.toml",
     "runbooks/06-rotate-committee-secret.toml",
-    "runbooks/06-rotate-committee-secret-bootstraps.toml",
+    "runbooks/06-rotate-committee-secret-open.toml",
     "runbooks/07-change-round-parameters.toml",
     "runbooks/08-rebuild-tdx-image.toml",
     "runbooks/10-patch-upgrade.toml",

@@ -551,6 +551,8 @@ verbs! {
             /// The run's first manifest has the number 1. A node that has already seen a higher number rejects the
             /// manifest: a running node keeps its current one, and a starting node exits with code 78.
             number: Option<Int<1, 1000>>,
+            /// Gives the first of the `images` a retirement date, this many days from now.
+            first_retires_in_days: Option<Int<1, 365>>,
         }
         /// Breaks or repairs the TDX platform of guests. Most changes take effect at their next start.
         ///

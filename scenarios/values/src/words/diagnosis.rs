@@ -90,6 +90,8 @@ words! {
         ///
         /// This does not match a guest that differs from a release only in its RTMRs.
         MeasurementUnknown = "measurement-unknown",
+        /// The retirement date of the peer's image has passed.
+        ReleaseRetired = "release-retired",
         /// The peer's guest runs in debug mode.
         DebugTd = "debug-td",
         /// The collateral or a certificate for the peer's platform has expired.

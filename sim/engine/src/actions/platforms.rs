@@ -81,12 +81,14 @@ pub(super) async fn admit<S: Site>(
     nodes: &Nodes,
     images: &[Image],
     number: Option<u64>,
+    first_retires_in_days: Option<u64>,
 ) -> StepResult<Effect> {
     let nodes = select::nodes(run, nodes, Purpose::Configure).await?;
     run.machines.give_manifest(images, &nodes);
     let effect = run.effect_of().manifest(&nodes, images, number);
-    change(run, &nodes, PlatformChange::Admit { images: images.to_vec(), number }).await?;
-    Ok(effect)
+    change(run, &nodes, PlatformChange::Admit { images: images.to_vec(), number, first_retires_in_days })
+        .await?;
+    Ok(if first_retires_in_days.is_some() { Effect::Had } else { effect })
 }
 
 pub(super) async fn set_state<S: Site>(

@@ -101,11 +101,17 @@ pub(crate) async fn run_command<S: Site>(
         effects.push(effect);
         is_complete &= !was_interrupted;
     }
-    for pattern in command.output.iter().filter(|_| is_complete) {
-        let Some(word) = pattern.find(&printed) else {
+    if !is_complete {
+        return Ok(Effect::any(effects));
+    }
+    let mut rest = printed.as_str();
+    for pattern in &command.output {
+        // Results and notes are separate streams, so an earlier line may match too.
+        let Some(word) = pattern.find(rest).or_else(|| pattern.find(&printed)) else {
             return Err(failure(run, node, command, &format!("does not print `{}`", pattern.0), &printed));
         };
         run.shell_variables.extend(pattern.variable().map(|name| (name.to_owned(), word.to_owned())));
+        rest = pattern.after(rest);
     }
     Ok(Effect::any(effects))
 }

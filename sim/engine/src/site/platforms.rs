@@ -157,7 +157,7 @@ impl Platforms {
         };
         let collateral = platforms.fetch(Time::default());
         for (home, gated) in gated() {
-            let manifest = platforms.sign(core::slice::from_ref(&gated.image), None, Time::default());
+            let manifest = platforms.sign(core::slice::from_ref(&gated.image), None, None, Time::default());
             let guests =
                 cast.all().filter(|(node, member)| member.home == home && cast.image(*node).is_some());
             for (node, member) in guests {
@@ -277,8 +277,8 @@ impl Platforms {
         }
         let today = self.published(now);
         match change {
-            PlatformChange::Admit { images, number } => {
-                let manifest = self.sign(images, *number, now);
+            PlatformChange::Admit { images, number, first_retires_in_days } => {
+                let manifest = self.sign(images, *number, *first_retires_in_days, now);
                 self.each(&guests, |host| {
                     host.manifest = manifest;
                     host.manifest_max = host.manifest_max.max(manifest);
@@ -347,7 +347,13 @@ impl Platforms {
     }
 
     /// Signs a manifest and returns its number. One that has been signed before is the same again.
-    fn sign(&mut self, images: &[Image], number: Option<u64>, now: Time) -> u64 {
+    fn sign(
+        &mut self,
+        images: &[Image],
+        number: Option<u64>,
+        first_retires_in_days: Option<u64>,
+        now: Time,
+    ) -> u64 {
         let next = self.manifests.last_key_value().map_or(1, |(last, _)| last + 1);
         let number = number.unwrap_or(next);
         if self.manifests.contains_key(&number) {
@@ -364,11 +370,12 @@ impl Platforms {
             not_before: issued,
             not_after: issued.after(RELEASED),
         };
-        let manifest = Manifest {
-            releases: images.iter().map(release).collect(),
-            accepted_statuses: vec![Status::UpToDate],
-            ..Manifest::new(number, issued)
-        };
+        let mut releases = Vec::from_iter(images.iter().map(release));
+        if let (Some(first), Some(days)) = (releases.first_mut(), first_retires_in_days) {
+            first.not_after = self.date(now).after(days * DAY);
+        }
+        let manifest =
+            Manifest { releases, accepted_statuses: vec![Status::UpToDate], ..Manifest::new(number, issued) };
         let manifest = manifest.sign(&self.release).expect("a few releases make a manifest");
         let images = images.iter().map(|Image(image)| image.clone()).collect();
         self.manifests.insert(number, Admitted { manifest, images });

@@ -36,6 +36,7 @@ pub(super) fn conventions(instance: &str, node: &str, role: Role) -> BTreeMap<St
         ("dir", format!("{HOME}/{instance}")),
         ("unit", unit(instance, role)),
         ("conf", format!("/etc/zipnet/{instance}")),
+        ("USER", node.replace("client-", "user")),
         ("HOME", HOME.to_owned()),
         ("HOSTNAME", host_name(node)),
         (STATE_DIR, format!("/var/lib/zipnet/{instance}")),
