@@ -301,7 +301,7 @@ macro_rules! word_arguments {
                 let word = Self::parse(written);
                 if word.is_none() {
                     let known = Self::ALL.iter().map(|(_, name, _)| *name);
-                    let what = if known.len() > crate::reader::LISTED_MAX { "one of the names in docs/reference/scenario-format.md" } else { "one of" };
+                    let what = if known.len() > crate::reader::LISTED_MAX { "one of the names in docs/internals/scenario-language.md" } else { "one of" };
                     reader.unknown(Kind::UnknownWord, value.span(), what, written, known);
                 }
                 word

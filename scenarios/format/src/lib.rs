@@ -2,7 +2,8 @@
 //!
 //! A scenario describes an operator's procedure, the faults that occur during it, and the expected results. This crate
 //! parses the text into a [`Scenario`] or a list of [`Diagnostic`]s. It runs nothing, and knows only the roles and
-//! variables of nodes. `docs/reference/scenario-format.md` defines what an engine does for each verb.
+//! variables of nodes. `docs/reference/scenario-format.md` and `docs/internals/scenario-language.md` define what an
+//! engine does for each verb.
 //!
 //! Start at [`read`] and [`Scenario`], then [`verbs`].
 //!

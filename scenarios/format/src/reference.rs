@@ -1,5 +1,5 @@
-//! Generates the verbs and values in `docs/reference/scenario-format.md` and the properties in
-//! `docs/reference/simulator.md`, and tests that they are up to date and that the examples are valid.
+//! Generates the verbs and values in `docs/reference/scenario-format.md` and `docs/internals/scenario-language.md`, and
+//! the properties in `docs/reference/simulator.md`. Tests that they are up to date and that the examples are valid.
 
 use crate::body::{Argument, Shape};
 use crate::doc;
@@ -15,32 +15,60 @@ use crate::words::{
 #[path = "../../../core/facts/src/manual.rs"]
 mod manual;
 
-const PAGE: &str = "scenario-format.md";
+// Both paths also work as links on either page.
+const USERS: &str = "../reference/scenario-format.md";
+const INTERNALS: &str = "../internals/scenario-language.md";
+
+/// The check that has its whole entry on the users' page.
+const GOAL: &str = "runs-with";
+
+/// The verbs that an operator's procedure needs, by place. The users' page has a table of them.
+const PROCEDURE_VERBS: [(&str, &str); 6] = [
+    (
+        "step.do",
+        "start stop crash restart wait wipe change-address publish partition heal upgrade admit skip-days",
+    ),
+    (
+        "step.until",
+        "rounds-finalized log-event leader voters registered stalled status refused outcome metric readiness",
+    ),
+    (
+        "step.check",
+        "exit-code leaders voters no-round-finalized log-event no-log-event status readiness group-id same-log \
+         registry roster metric round-numbers-continue log-order announced-departure plan wiped \
+         opens-no-past-round",
+    ),
+    ("fault.do", "crash partition slow lossy pause slow-disk repeat"),
+    ("workload.do", "publish"),
+    ("expect.sometimes", "round-abandoned round-stalled leader-changed fault-fired"),
+];
 
 /// The nodes that examples may name.
-const TOPOLOGY: &str = r#"
-[topology]
-servers = 4
-aggregators = 2
-clients = 4
-archives = ["client-4"]
-image = "v1"
-"#;
+const TOPOLOGY: &str = "[topology]\nservers = 4\naggregators = 2\nclients = 4";
+/// What some verbs need besides, but a deployment that commands found cannot have.
+const ARCHIVE_AND_GUESTS: &str = "archives = ['client-4']\nimage = 'v1'";
 
 #[test]
 fn the_reference_of_verbs_is_current() {
     for table in tables() {
-        manual::assert_current(PAGE, table.name, &(common(&table) + &verbs(&table)));
+        manual::assert_current(INTERNALS, table.name, &(common(&table) + &verbs(&table)));
+        if !procedure_verbs(&table).is_empty() {
+            manual::assert_current(USERS, table.name, &overview(&table));
+        }
+        if let Some(goal) = table.verbs.iter().find(|verb| verb.name == GOAL) {
+            manual::assert_current(USERS, "goal", &entry(&table, goal));
+        }
     }
+
     let section = |(title, shape): &(&str, Shape)| format!("### {title}\n\n{}\n", values(shape));
-    manual::assert_current(PAGE, "values", &value_lists().iter().map(section).collect::<String>());
-    manual::assert_current(PAGE, "leftovers", &words::<Leftover>());
-    manual::assert_current(PAGE, "omissions", &words::<Omission>());
+    manual::assert_current(INTERNALS, "values", &value_lists().iter().map(section).collect::<String>());
+    manual::assert_current(INTERNALS, "leftovers", &words::<Leftover>());
+    manual::assert_current(INTERNALS, "omissions", &words::<Omission>());
 
     // The metrics that nodes export have a page of their own.
     let metrics = Metric::ALL.iter().map(|&(_, name, doc)| (name, doc));
     let simulated = metrics.filter(|(name, _)| !name.starts_with("zipnet_") && !name.starts_with("mosaik_"));
-    manual::assert_current(PAGE, "metrics", &meanings("metric", simulated));
+    manual::assert_current(INTERNALS, "metrics", &meanings("metric", simulated));
 }
 
 #[test]
@@ -66,23 +94,28 @@ fn every_verb_has_a_valid_example() {
 
 #[test]
 fn the_examples_of_tables_are_valid() {
-    let page = include_str!("../../../docs/reference/scenario-format.md");
-    let examples = Vec::from_iter(doc::examples(page).filter(|example| example.starts_with('[')));
-    assert!(!examples.is_empty());
-    for example in examples {
-        assert_valid(example);
+    let users = include_str!("../../../docs/reference/scenario-format.md");
+    let internals = include_str!("../../../docs/internals/scenario-language.md");
+    for page in [users, internals] {
+        let examples = Vec::from_iter(doc::examples(page).filter(|example| example.starts_with('[')));
+        assert!(!examples.is_empty());
+        for example in examples {
+            assert_valid(example);
+        }
     }
 }
 
 /// Reads these tables as part of a scenario that has the nodes, steps and fault that examples name.
 fn assert_valid(example: &str) {
     let topology = if example.contains("[topology]") { "" } else { TOPOLOGY };
+    let extras = if topology.is_empty() || example.contains("\nrun = ") { "" } else { ARCHIVE_AND_GUESTS };
     let step = |id| format!("[[step]]\nid = '{id}'\nsay = 'Wait.'\ndo.wait.for = '1m'");
     let schema = if example.contains("rounds-went-on") { "schema = 1" } else { "schema = 2" };
     let text = [
         schema,
         "title = 'Example'\nprose = 'An example.'",
         topology,
+        extras,
         "[[fault]]\nid = 'power-cut'\nsay = 'A server loses power.'",
         "do.crash = { target = 'server:any', mean_gap = '10s', down = '1s' }",
         &step("healthy"),
@@ -133,15 +166,55 @@ fn common(table: &PlaceTable) -> String {
     if rows.is_empty() { rows } else { format!("Each one takes these arguments:\n\n{rows}\n") }
 }
 
+fn procedure_verbs(table: &PlaceTable) -> Vec<&Verb> {
+    let listed = PROCEDURE_VERBS.iter().filter(|(place, _)| *place == table.name);
+    let names = listed.flat_map(|(_, names)| names.split(' '));
+    let find = |name| table.verbs.iter().find(|verb| verb.name == name);
+    names.map(|name| find(name).unwrap_or_else(|| panic!("`{}` has no verb `{name}`", table.name))).collect()
+}
+
+/// The users' table of a place, which only names the arguments.
+fn overview(table: &PlaceTable) -> String {
+    let mut text = "| verb | arguments | meaning |\n|---|---|---|\n".to_owned();
+    for verb in procedure_verbs(table) {
+        let arguments = Vec::from_iter(own_rows(table, verb).into_iter().map(short_argument)).join(", ");
+        text += &format!("| `{}` | {arguments} | {} |\n", verb.name, summary(verb.name, verb.doc));
+    }
+    text
+}
+
+/// The entries of a place on the page of internals.
 fn verbs(table: &PlaceTable) -> String {
-    let common = common_rows(table);
-    let entry = |verb: &Verb| {
-        let own: String = verb.arguments.iter().filter(|row| !common.contains(row)).map(argument).collect();
-        let (name, summary, example) = (verb.name, summary(verb.name, verb.doc), example(verb));
-        let text = format!("**`{name}`**: {summary}\n\n```toml\n{example}\n```\n\n{own}");
-        format!("{}\n\n", text.trim_end())
+    entries(table).filter(|verb| verb.name != GOAL).map(|verb| entry(table, verb)).collect()
+}
+
+/// A verb's example and arguments, and its meaning unless the users' table has it.
+fn entry(table: &PlaceTable, verb: &Verb) -> String {
+    let title = if procedure_verbs(table).contains(&verb) {
+        format!("[**`{}`**]({USERS}#{})", verb.name, users_section(table))
+    } else {
+        format!("**`{}`**: {}", verb.name, summary(verb.name, verb.doc))
     };
-    entries(table).map(entry).collect()
+    let arguments: String = own_rows(table, verb).into_iter().map(argument).collect();
+    let text = format!("{title}\n\n```toml\n{}\n```\n\n{arguments}", example(verb));
+    format!("{}\n\n", text.trim_end())
+}
+
+/// The anchor of the users' table of a place.
+fn users_section(table: &PlaceTable) -> &'static str {
+    match table.name {
+        "step.do" => "actions",
+        "step.until" => "conditions",
+        "step.check" => "checks",
+        "fault.do" => "faults",
+        "workload.do" => "workloads",
+        _ => "expectations",
+    }
+}
+
+fn own_rows<'a>(table: &PlaceTable, verb: &'a Verb) -> Vec<&'a Row> {
+    let common = common_rows(table);
+    verb.arguments.iter().filter(|row| !common.contains(row)).collect()
 }
 
 /// The verbs that have an entry in the section of this place.
@@ -169,6 +242,15 @@ fn argument(row: &Row) -> String {
     format!("- `{}` ({}{presence}): {}\n", row.name, kind(&row.shape), summary(row.name, row.doc))
 }
 
+/// An argument's name, in bold if it is required.
+fn short_argument(row: &Row) -> String {
+    match row.default {
+        Some(default) => format!("`{}={}`", row.name, default.replace('\'', "\"")),
+        None if row.required => format!("**`{}`**", row.name),
+        None => format!("`{}`", row.name),
+    }
+}
+
 /// The short name of an argument's type, with a link to its values if it has a list of them.
 fn kind(shape: &Shape) -> String {
     if let Some((title, _)) = value_lists().iter().find(|(_, listed)| listed == shape) {
@@ -176,7 +258,7 @@ fn kind(shape: &Shape) -> String {
         return format!("[{title}](#{})", title.replace(' ', "-"));
     }
     match shape {
-        _ if *shape == LogEvent::shape() => "[log event](log-events.md#events)".to_owned(),
+        _ if *shape == LogEvent::shape() => "[log event](../reference/log-events.md#events)".to_owned(),
         _ if *shape == Cause::shape() => "[cause](#cause)".to_owned(),
         _ if *shape == Metric::shape() => "[metric](#metric)".to_owned(),
         _ if *shape == Nodes::shape() => "nodes".to_owned(),
@@ -185,9 +267,9 @@ fn kind(shape: &Shape) -> String {
         Shape::Text => "text".to_owned(),
         Shape::Node => "one node".to_owned(),
         Shape::Image => "image name".to_owned(),
-        Shape::Env => "[variables](#variables)".to_owned(),
-        Shape::Share => "[probability](#network)".to_owned(),
-        Shape::Latency => "[latency](#network)".to_owned(),
+        Shape::Env => format!("[variables]({USERS}#settings)"),
+        Shape::Share => format!("[probability]({USERS}#network)"),
+        Shape::Latency => format!("[latency]({USERS}#network)"),
         Shape::Truth | Shape::Step | Shape::Fault => shape.words(),
         Shape::Word(words) => panic!("`value_lists` lacks the list {words:?}"),
         Shape::Either(first, second) => match &**first {

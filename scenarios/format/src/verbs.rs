@@ -1,8 +1,9 @@
 //! The table of verbs, which generates their enums, their parser and their part of the JSON Schema.
 //!
 //! The doc comments inside `verbs!` become the schema descriptions that editors show. Their first paragraphs
-//! are the entries of `docs/reference/scenario-format.md`, and the properties in `docs/reference/simulator.md`. A
-//! verb's comment ends with an example, which a test parses. Only a property without arguments needs none.
+//! are the entries of `docs/reference/scenario-format.md` and `docs/internals/scenario-language.md`, and the properties
+//! in `docs/reference/simulator.md`. A verb's comment ends with an example, which a test parses. Only a property
+//! without arguments needs none.
 
 use toml::de::DeValue;
 

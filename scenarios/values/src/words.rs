@@ -1,6 +1,6 @@
 //! The enumerations of the scenario format: signals, deviations, reasons, causes, properties, metrics and so on.
 //!
-//! `words!` keeps the doc comment of each value. `docs/reference/scenario-format.md` shows its first paragraph.
+//! `words!` keeps the doc comment of each value. `docs/internals/scenario-language.md` shows its first paragraph.
 
 mod deviation;
 mod diagnosis;
