@@ -131,11 +131,13 @@ fn the_runbook_names_are_the_procedure_pages() {
 #[test]
 fn the_reference_of_procedures_is_current() {
     let pages = std::fs::read_dir(root().join("../docs/procedures")).expect("the manual has procedures");
-    let names = pages.filter_map(|page| Some(page.ok()?.file_name().to_str()?.strip_suffix(".md")?.to_owned()));
+    let names =
+        pages.filter_map(|page| Some(page.ok()?.file_name().to_str()?.strip_suffix(".md")?.to_owned()));
     for name in names.filter(|name| name != "README") {
         let page = format!("procedures/{name}");
         let text = contents(&root().join(format!("../docs/{page}.md")));
-        let part = text.lines().find_map(|line| line.strip_prefix("<!-- begin generated: ")?.strip_suffix(" -->"));
+        let part =
+            text.lines().find_map(|line| line.strip_prefix("<!-- begin generated: ")?.strip_suffix(" -->"));
         let part = part.unwrap_or_else(|| panic!("{page} names no runbook"));
 
         let runbook = load(&root().join(format!("{part}.toml")));

@@ -67,6 +67,13 @@ impl Script {
         !self.calls().all(Call::is_query)
     }
 
+    /// Whether it starts its machine's node.
+    #[must_use]
+    pub fn starts_a_node(&self) -> bool {
+        let mut words = self.calls().flat_map(|call| &call.words);
+        words.any(|word| ["start", "enable", "--start"].contains(&word.as_str()))
+    }
+
     /// Whether it needs the files of a deployment, and not only its running nodes.
     #[must_use]
     pub fn uses_files(&self) -> bool {

@@ -61,6 +61,11 @@ impl Faults {
         self.injections().any(|injection| injection.node == node && injection.impairment.suspends())
     }
 
+    /// Whether a fault keeps a node from running, and will let it run again before this time.
+    pub(crate) fn releases_before(&self, node: NodeId, time: Time) -> bool {
+        self.injections().any(|it| it.node == node && it.impairment.stops() && it.ends < time)
+    }
+
     /// When a fault with a limited number of injections last affected a node.
     pub(crate) const fn last_transient(&self) -> Time {
         self.last_transient

@@ -388,6 +388,9 @@ fn up_in(scenario: &Scenario, place: usize) -> Vec<NodeRef> {
             for act in acts {
                 match &act.verb {
                     Do::Start { node: nodes, .. } if names(nodes, &node) => up = true,
+                    Do::Run { node: nodes, commands } if names(nodes, &node) => {
+                        up |= commands.starts_a_node()
+                    }
                     Do::Stop { node: nodes, .. } | Do::Crash { node: nodes, .. }
                         if step < place && names(nodes, &node) =>
                     {

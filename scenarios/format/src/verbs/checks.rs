@@ -31,6 +31,8 @@ verbs! {
             new_key: Option<bool>,
             /// Whether it has another address.
             new_address: Option<bool>,
+            /// Whether its first state folder is gone.
+            new_state: Option<bool>,
             /// Its whole allow-list of servers.
             servers: Option<Nodes>,
             /// Its whole allow-list of clients.

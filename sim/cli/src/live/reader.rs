@@ -74,7 +74,9 @@ impl Reader {
 
     /// Restarts it if these variables or this key are new to it.
     pub(super) fn follow(&mut self, env: BTreeMap<String, String>, secret: &str) -> io::Result<()> {
-        if self.key.is_none() || env.iter().any(|(name, value)| self.env.get(name) != Some(value)) {
+        let has_key =
+            self.key.as_ref().is_some_and(|path| fs::read(path).is_ok_and(|it| it == secret.as_bytes()));
+        if !has_key || env.iter().any(|(name, value)| self.env.get(name) != Some(value)) {
             self.give_key(secret)?;
             self.env.extend(env);
             self.process = None;

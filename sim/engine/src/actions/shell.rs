@@ -38,7 +38,7 @@ const SHOWN_LINES: usize = 12;
 struct Done {
     output: Output,
     effect: Effect,
-    /// Whether it was repeated after a power failure, so that a part of its output is lost.
+    /// Whether a fault may have changed its output.
     was_interrupted: bool,
 }
 
@@ -101,11 +101,8 @@ pub(crate) async fn run_command<S: Site>(
         effects.push(effect);
         is_complete &= !was_interrupted;
     }
-    if !is_complete {
-        return Ok(Effect::any(effects));
-    }
     let mut rest = printed.as_str();
-    for pattern in &command.output {
+    for pattern in command.output.iter().filter(|pattern| is_complete || pattern.variable().is_some()) {
         // Results and notes are separate streams, so an earlier line may match too.
         let Some(word) = pattern.find(rest).or_else(|| pattern.find(&printed)) else {
             return Err(failure(run, node, command, &format!("does not print `{}`", pattern.0), &printed));

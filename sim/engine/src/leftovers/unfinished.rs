@@ -79,8 +79,15 @@ fn missing_restarts(survey: &Survey<'_>) -> Vec<Note> {
     let after = |verb: &str, nodes| {
         listing(survey, Leftover::NotRestarted, &format!("not restarted after {verb}"), nodes)
     };
-    let has_old_descriptor =
-        |node| survey.machines.of(node).descriptor_terms != survey.cast.descriptor_terms(node);
+    let has_old_descriptor = |node| {
+        let mut terms =
+            [survey.machines.of(node).descriptor_terms.clone(), survey.cast.descriptor_terms(node)];
+        // An aggregator takes the participant floor from each header, so `zipnet deployment` does not restart it for that.
+        if survey.cast.is_operated() && survey.cast.get(node).role == Role::Aggregator {
+            terms.iter_mut().flatten().for_each(|([.., participants], _)| *participants = 0);
+        }
+        terms[0] != terms[1]
+    };
 
     let mut notes = Vec::new();
     notes.extend(after("set-env", survey.nodes_where(|node| survey.has_stale_settings(node))));

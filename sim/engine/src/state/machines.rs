@@ -41,6 +41,8 @@ pub(crate) struct Machines {
 pub(crate) struct Machine {
     /// Whether its node has started since its disk was last empty.
     pub(crate) has_state: bool,
+    /// Whether a state folder of it has been emptied.
+    was_wiped: bool,
     pub(crate) is_damaged: bool,
     pub(crate) disk: Option<Disk>,
     pub(crate) platform: Option<Platform>,
@@ -84,6 +86,8 @@ pub(crate) struct Process {
     pub(crate) is_upgraded: bool,
     /// Whether a step has stopped an earlier process of its node.
     pub(crate) follows_a_stop: bool,
+    /// Whether the machine's first state folder is gone.
+    pub(crate) follows_a_wipe: bool,
 }
 
 #[derive(Debug)]
@@ -187,7 +191,9 @@ impl Machines {
         machine.has_state = true;
         let earlier = machine.processes.take();
         let follows_a_stop = earlier.as_ref().is_some_and(|[_, last]| was_stopped || last.follows_a_stop);
-        let process = Process { peer, address, is_upgraded: machine.binary.is_some(), follows_a_stop };
+        let is_upgraded = machine.binary.is_some();
+        let process =
+            Process { peer, address, is_upgraded, follows_a_stop, follows_a_wipe: machine.was_wiped };
         machine.processes = Some([earlier.map_or_else(|| process.clone(), |[first, _]| first), process]);
     }
 
@@ -227,6 +233,7 @@ impl Machines {
         let machine = &mut self.machines[node];
         machine.is_damaged = false;
         machine.has_state = false;
+        machine.was_wiped = true;
         machine.disk = None;
         self.refusals.retain(|(_, server)| *server != node);
     }

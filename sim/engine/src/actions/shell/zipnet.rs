@@ -1,8 +1,11 @@
 //! Runs the program `zipnet` on a machine, and keeps the run's notes in step with what it does.
 
 use core::time::Duration;
+use std::path::Path;
 
+use zipnet_core::types::time::Time;
 use zipnet_facts::variable::MAX_ABSENT;
+use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::parse_peer;
 use zipnet_scenarios_format::words::{Aspect, DiskFate};
 
@@ -23,6 +26,15 @@ const POWER_FAILURE_PERMILLE: u32 = 400;
 const WRITES_MAX: u64 = 60;
 const BOOT_TIME: Duration = Duration::from_secs(2);
 
+/// After this time without a fault, the nodes have their links and a leader again.
+const SETTLING: Duration = Duration::from_secs(30);
+
+/// How long an operator waits for a machine that a fault has stopped.
+const OUTAGE_MAX: Duration = Duration::from_secs(300);
+
+/// The commands of `zipnet deployment` that refuse to make their change twice.
+const EDITS: [&str; 8] = ["create", "add", "remove", "rotate", "move", "set", "count", "cancel"];
+
 pub(super) async fn run<S: Site>(
     run: &mut Run<'_, S>,
     node: NodeId,
@@ -32,9 +44,11 @@ pub(super) async fn run<S: Site>(
     may_lose_power: bool,
 ) -> StepResult<Done> {
     let arguments = Vec::from_iter(words[1..].iter().map(String::as_str));
-    // An operator asks a machine that answers.
-    run.take_from_faults(node)?;
+    while run.faults.releases_before(node, run.now().after(OUTAGE_MAX)) {
+        run.wait_briefly().await?;
+    }
     if !must_fail && matches!(arguments[..], ["stop" | "leave", ..] | ["deployment", "retire", ..]) {
+        run.take_from_faults(node)?;
         run.progress.add_acted_on(&[node]);
         run.cluster.cast_mut().keep_down(node);
     }
@@ -45,12 +59,37 @@ pub(super) async fn run<S: Site>(
     let invocation =
         Invocation { words: words.to_vec(), environment: machine.environment(), power_fails_after };
 
-    let done = match execute(run, node, invocation.clone()).await? {
+    let mut began = run.now();
+    let mut done = match execute(run, node, invocation.clone()).await? {
         Some(output) => Done::from(output),
-        None => Done { was_interrupted: true, ..recover(run, node, invocation).await?.into() },
+        None => {
+            run.processes().record_fault("power-failure", node);
+            reboot(run, node).await?;
+            Done { was_interrupted: true, ..repeat(run, node, &invocation).await?.into() }
+        }
     };
+
+    // Without a file, `apply` succeeds even if a fault has kept an offer from it.
+    let takes_offers =
+        matches!(arguments[..], ["deployment", "apply", _] | ["deployment", "apply", _, "--fingerprint", _]);
+    while !must_fail && calm_from(run) > began {
+        done.was_interrupted = true;
+        if done.output.code == 0 && !takes_offers {
+            break;
+        }
+        while run.now() < calm_from(run) {
+            run.wait_briefly().await?;
+        }
+        began = run.now();
+        let repeated = repeat(run, node, &invocation).await?;
+        done.output = Output { stdout: done.output.stdout + &repeated.stdout, ..repeated };
+    }
+
     if done.output.code == 0 {
         take_notes(run, node, &arguments, &done.output);
+        if let ["deployment", "publish", folder, ..] = arguments[..] {
+            note_publication(run, &machine.shared.join(folder));
+        }
     }
     planned_stops::note_wait(run);
     Ok(done)
@@ -97,24 +136,26 @@ async fn execute<S: Site>(
     }
 }
 
-/// Boots the machine, and does what the manual says: repeat the command, and if it finds its change made, run `apply`.
-async fn recover<S: Site>(
-    run: &mut Run<'_, S>,
-    node: NodeId,
-    mut invocation: Invocation,
-) -> StepResult<Output> {
-    run.processes().record_fault("power-failure", node);
-    reboot(run, node).await?;
-    invocation.power_fails_after = None;
-    let repeated = execute(run, node, invocation.clone()).await?.expect("its power does not fail");
-    let Some(folder) = invocation.words.get(3).filter(|_| repeated.code != 0) else { return Ok(repeated) };
+/// Until when the scenario's transient faults may make a command fail.
+fn calm_from<S: Site>(run: &Run<'_, S>) -> Time {
+    let last = run.faults.last_transient();
+    if last == Time::default() { last } else { last.after(SETTLING) }
+}
 
-    let start = invocation.words.iter().map(String::as_str).filter(|word| *word == "--start");
-    let words =
-        ["zipnet", "deployment", "apply", folder].into_iter().chain(start).map(str::to_owned).collect();
-    execute(run, node, Invocation { words, ..invocation })
-        .await
-        .map(|output| output.expect("its power does not fail"))
+/// Does what the manual says: repeat the command, and if it finds its change made, run `apply`.
+async fn repeat<S: Site>(run: &mut Run<'_, S>, node: NodeId, interrupted: &Invocation) -> StepResult<Output> {
+    let mut invocation = Invocation { power_fails_after: None, ..interrupted.clone() };
+    let repeated = execute(run, node, invocation.clone()).await?.expect("its power does not fail");
+    let words = Vec::from_iter(interrupted.words.iter().map(String::as_str));
+    let ["zipnet", "deployment", command, folder, ..] = words[..] else { return Ok(repeated) };
+    if repeated.code == 0 || !EDITS.contains(&command) {
+        return Ok(repeated);
+    }
+
+    let start = words.contains(&"--start").then_some("--start");
+    let apply = ["zipnet", "deployment", "apply", folder].into_iter().chain(start);
+    invocation.words = apply.map(str::to_owned).collect();
+    Ok(execute(run, node, invocation).await?.expect("its power does not fail"))
 }
 
 /// The pause that this causes is not the procedure's.
@@ -160,5 +201,13 @@ fn take_notes<S: Site>(run: &mut Run<'_, S>, node: NodeId, arguments: &[&str], o
     // A request prints the id that its sender tells the operators.
     if let Some(peer) = output.stdout.lines().find_map(|line| parse_peer(line.strip_prefix("peer id: ")?)) {
         run.cluster.cast_mut().expect_identity(node, peer);
+    }
+}
+
+/// The operator of a server that leaves installs its statement nowhere.
+fn note_publication<S: Site>(run: &mut Run<'_, S>, folder: &Path) {
+    let text = run.cluster.site().files().text(&folder.join("descriptor.json")).unwrap_or_default();
+    if let Ok(descriptor) = Descriptor::parse(&text) {
+        run.cluster.cast_mut().learn_statements(&descriptor);
     }
 }

@@ -21,7 +21,17 @@ pub(super) async fn check<S: Site>(
     check: &Check,
     nodes: &[NodeId],
 ) -> StepResult<Judged> {
-    let Check::RunsWith { env, new_process, new_binary, new_key, new_address, servers, clients, .. } = check
+    let Check::RunsWith {
+        env,
+        new_process,
+        new_binary,
+        new_key,
+        new_address,
+        new_state,
+        servers,
+        clients,
+        ..
+    } = check
     else {
         unreachable!("the caller has matched it")
     };
@@ -40,6 +50,7 @@ pub(super) async fn check<S: Site>(
             ("binary", new_binary, last.is_upgraded),
             ("key", new_key, last.peer != first.peer),
             ("address", new_address, last.address != first.address),
+            ("state folder", new_state, last.follows_a_wipe),
         ];
         if let Some((part, _, is_new)) =
             parts.into_iter().find(|(_, wanted, is_new)| **wanted == Some(!is_new))

@@ -256,10 +256,10 @@ impl Cast {
     #[must_use]
     pub fn reader_secret(&self, home: usize) -> Option<String> {
         if self.is_operated() {
-            // Such a deployment lists no readers, so they use the first member's key.
-            let member = self.of_role(home, Role::Client).find_map(|client| self.installed(client))?;
-            let is_private = member.descriptor.as_ref()?.is_private;
-            return member.files.variables.get(SECRET).filter(|_| is_private).cloned();
+            // Such a deployment lists no readers, so they use the first server's key.
+            let server = self.of_role(home, Role::Server).find_map(|server| self.installed(server))?;
+            let is_private = server.descriptor.as_ref()?.is_private;
+            return server.files.variables.get(SECRET).filter(|_| is_private).cloned();
         }
         let first = self.of_role(home, Role::Server).next()?;
         self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))

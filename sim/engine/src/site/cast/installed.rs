@@ -132,17 +132,21 @@ impl Cast {
     }
 
     fn learn_operators(&mut self, descriptor: &Descriptor) {
-        let mut operators = self.operated.take().unwrap_or_default();
-        operators.current = descriptor.operators.statements().map(|statement| statement.operator).collect();
+        self.learn_statements(descriptor);
+        let current = descriptor.operators.statements().map(|statement| statement.operator);
+        self.operated.get_or_insert_default().current = current.collect();
+    }
+
+    /// Records the statements in a descriptor, which are all published.
+    pub(crate) fn learn_statements(&mut self, descriptor: &Descriptor) {
         for statement in descriptor.operators.statements() {
             let first = self.nodes_of(&statement.declares.servers).next().unwrap_or_default();
-            let (_, newest) =
-                operators.known.entry(statement.operator).or_insert_with(|| (first, statement.clone()));
+            let known = &mut self.operated.get_or_insert_default().known;
+            let (_, newest) = known.entry(statement.operator).or_insert_with(|| (first, statement.clone()));
             if statement.declares.sequence > newest.declares.sequence {
                 newest.clone_from(statement);
             }
         }
-        self.operated = Some(operators);
     }
 
     pub(super) fn nodes_of(&self, peers: &BTreeSet<PeerId>) -> impl Iterator<Item = NodeId> {
