@@ -4,6 +4,7 @@ mod background;
 mod cases;
 mod cli_surface;
 mod cli_sweep;
+mod commands;
 mod consensus;
 mod delivery;
 mod effects;

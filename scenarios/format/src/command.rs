@@ -99,6 +99,13 @@ impl Call {
         word.split_once('=').filter(|(name, _)| is_name(name))
     }
 
+    /// Whether it is `zipnet deployment apply` without a file.
+    #[must_use]
+    pub fn takes_offers(&self) -> bool {
+        let has_file = self.words.get(4).is_some_and(|word| !word.starts_with('-'));
+        self.start() == ["zipnet", "deployment", "apply"] && !has_file
+    }
+
     fn is_query(&self) -> bool {
         let only_reads = match self.start()[..] {
             ["zipnet", "deployment", "check"] | ["zipnet", "descriptor", "show" | "verify"] => true,

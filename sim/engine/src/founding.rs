@@ -12,7 +12,7 @@ use crate::failure::StepResult;
 use crate::run::Run;
 use crate::selectors::pick;
 use crate::site::Site;
-use crate::site::cast::{Cast, NodeId};
+use crate::site::cast::{Cast, NodeId, peer_of};
 use crate::site::{DESCRIBED, round_params};
 use std::collections::BTreeMap;
 use zipnet_facts::variable::MIN_PARTICIPANTS;
@@ -51,9 +51,12 @@ pub(crate) async fn run_commands<S: Site>(run: &mut Run<'_, S>) -> StepResult {
         return Ok(());
     };
 
+    // A live run verifies the broadcasts with this reader.
+    let reader = peer_of(&cast.reader_secret(MAIN).expect("a new deployment is private"));
     let create = format!(
         "$ zipnet deployment create $dir *.request{} --start\n\
          fingerprint: <fingerprint>\n\
+         $ zipnet deployment add $dir reader --id {reader}\n\
          $ cp $dir/{{deployment.toml,descriptor.json,member-names,server/committee-secret}} .",
         creation_flags(run.scenario())
     );

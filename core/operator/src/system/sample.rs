@@ -1,5 +1,6 @@
-//! A machine for tests, which has only a disk.
+//! A machine for tests, which has only a disk and a counter in place of randomness.
 
+use std::cell::Cell;
 use std::io;
 use std::path::Path;
 use std::rc::Rc;
@@ -10,16 +11,19 @@ use zipnet_core::types::time::Time;
 use super::{Disk, Host, MemoryDisk, Nodes, Pending, Services, System, Terminal};
 
 #[derive(Debug)]
-struct Sample(Rc<MemoryDisk>);
+struct Sample {
+    disk: Rc<MemoryDisk>,
+    draws: Cell<u8>,
+}
 
 pub(crate) fn host() -> (Host, Rc<MemoryDisk>) {
     let disk = Rc::new(MemoryDisk::new(Path::new("/home"), &[]));
-    (Rc::new(Sample(Rc::clone(&disk))), disk)
+    (Rc::new(Sample { disk: Rc::clone(&disk), draws: Cell::new(0) }), disk)
 }
 
 impl System for Sample {
     fn disk(&self) -> &dyn Disk {
-        &*self.0
+        &*self.disk
     }
 
     fn services(&self) -> &dyn Services {
@@ -43,7 +47,8 @@ impl System for Sample {
     }
 
     fn random(&self) -> [u8; 32] {
-        panic!("it has no randomness")
+        self.draws.update(|draws| draws + 1);
+        [self.draws.get(); 32]
     }
 }
 

@@ -320,14 +320,11 @@ impl<'a> Machines<'a> {
             nodes.retain(|node| self.get(*node).process.is_some() && !self.cast.is_relay(*node));
             let peers = self.cast.printed(&nodes, &|node| self.proxy.advertises(node).to_string());
             let Some(reader) = self.readers.get_mut(home) else { continue };
-            // Commands choose the round parameters, and the keys that may read.
+            // Commands choose the round parameters.
             if let Some(descriptor) =
                 nodes.iter().find_map(|node| self.cast.installed(*node)?.descriptor.as_ref())
             {
-                let Some(key) = self.cast.reader_secret(home) else { continue };
-                reader
-                    .follow(build::settings(descriptor.params), &key)
-                    .map_err(|reason| broken("run a reader", &reason))?;
+                reader.follow(build::settings(descriptor.params));
             }
             let lines = reader.look(now, &peers).map_err(|reason| broken("run a reader", &reason))?;
             for line in lines {

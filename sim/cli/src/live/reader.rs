@@ -72,16 +72,12 @@ impl Reader {
         Ok(())
     }
 
-    /// Restarts it if these variables or this key are new to it.
-    pub(super) fn follow(&mut self, env: BTreeMap<String, String>, secret: &str) -> io::Result<()> {
-        let has_key =
-            self.key.as_ref().is_some_and(|path| fs::read(path).is_ok_and(|it| it == secret.as_bytes()));
-        if !has_key || env.iter().any(|(name, value)| self.env.get(name) != Some(value)) {
-            self.give_key(secret)?;
+    /// Restarts it if these variables are new to it.
+    pub(super) fn follow(&mut self, env: BTreeMap<String, String>) {
+        if env.iter().any(|(name, value)| self.env.get(name) != Some(value)) {
             self.env.extend(env);
             self.process = None;
         }
-        Ok(())
     }
 
     /// The argument with which a command reads as this reader does.

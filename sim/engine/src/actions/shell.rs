@@ -35,7 +35,7 @@ use crate::vacuity::Effect;
 const SHOWN_LINES: usize = 12;
 
 /// What a program has done.
-struct Done {
+pub(crate) struct Done {
     output: Output,
     effect: Effect,
     /// Whether a fault may have changed its output.
@@ -54,10 +54,20 @@ pub(super) async fn run_on<S: Site>(
     script: &Script,
 ) -> StepResult<Effect> {
     let mut effects = Vec::new();
+    let mut interrupted = Vec::new();
     for node in select_machines(run, machines).await? {
         for command in &script.0 {
-            effects.push(run_command(run, node, command).await?);
+            let done = run_command(run, node, command).await?;
+            effects.push(done.effect);
+            if done.was_interrupted {
+                interrupted
+                    .extend(command.calls.iter().filter(|call| call.takes_offers()).map(|call| (node, call)));
+            }
         }
+    }
+    // A restart loses the offer of a server that has left, and the other machines offer that change only now.
+    for (node, call) in interrupted {
+        _ = run_call(run, node, call, false).await?;
     }
     Ok(Effect::any(effects))
 }
@@ -81,7 +91,7 @@ pub(crate) async fn run_command<S: Site>(
     run: &mut Run<'_, S>,
     node: NodeId,
     command: &Command,
-) -> StepResult<Effect> {
+) -> StepResult<Done> {
     // A value that a power failure has kept from the operator would be missing later.
     let may_lose_power = command.output.iter().all(|pattern| pattern.variable().is_none());
     let mut printed = String::new();
@@ -110,7 +120,7 @@ pub(crate) async fn run_command<S: Site>(
         run.shell_variables.extend(pattern.variable().map(|name| (name.to_owned(), word.to_owned())));
         rest = pattern.after(rest);
     }
-    Ok(Effect::any(effects))
+    Ok(Done { output: Output::default(), effect: Effect::any(effects), was_interrupted: !is_complete })
 }
 
 async fn run_call<S: Site>(
@@ -129,7 +139,7 @@ async fn run_call<S: Site>(
         return Ok(Output::default().into());
     }
     let mut done = match words[0].as_str() {
-        "zipnet" => zipnet::run(run, node, &machine, &words, call.must_fail, may_lose_power).await?,
+        "zipnet" => zipnet::run(run, node, &machine, &words, call, may_lose_power).await?,
         "systemctl" => systemctl::run(run, node, &words[1..]).await?,
         "sleep" => {
             let duration = utilities::duration(&words[1..]).unwrap_or_default();

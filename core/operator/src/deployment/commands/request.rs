@@ -51,7 +51,43 @@ pub(crate) struct Arguments {
     to: Option<PathBuf>,
 }
 
+/// A request whose files are written.
+struct Saved {
+    folder: NodeFolder,
+    /// The lines that its sender tells the operators.
+    identities: String,
+}
+
 pub(crate) fn run(host: &Host, tools: &dyn Tools, arguments: &Arguments) -> Outcome {
+    let Saved { folder, identities } = save(host, arguments)?;
+    let root = &arguments.folder;
+
+    let mut alternative = String::new();
+    if arguments.kind == Kind::Client {
+        let path = root.join(&folder.name);
+        tools.remember_member(&arguments.instance.name, &path);
+        alternative = format!(
+            "To read and write on a page instead, you need only the descriptor:\n  \
+             zipnet join descriptor.json --fingerprint DIGITS \\\n    --state-dir {}\n",
+            word(&path)
+        );
+    }
+    let offline = if arguments.key.is_some() { " Keep the key and its .last file offline." } else { "" };
+    let sentence = format!(
+        "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator, and tell all operators \
+         what is printed above. Once you have the deployment.toml that lists it, and the fingerprint from an operator \
+         whom you trust, run:",
+        arguments.kind.name(),
+        word(&root.join(&folder.name)),
+        word(arguments.to.as_ref().unwrap_or(&root.join(folder.path(REQUEST))))
+    );
+    let command =
+        format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
+    host.to_stdout(&format!("{identities}{}\n  {command}\n{alternative}", fill(&sentence, "", "")));
+    Ok(0)
+}
+
+fn save(host: &Host, arguments: &Arguments) -> Result<Saved, CliError> {
     let &Arguments { folder: ref root, kind, .. } = arguments;
     let address = add::address(kind, arguments.address.as_ref())?;
     let instance = &arguments.instance.name;
@@ -84,38 +120,13 @@ pub(crate) fn run(host: &Host, tools: &dyn Tools, arguments: &Arguments) -> Outc
         signed.iter().map(|(_, statement)| format!("operator key: {}\n", statement.operator)),
     );
     files.write(folder.path(REQUEST), text.clone(), Mode::Public);
-    files.commit(|| record_signed(host, &signed.into_iter().collect()))?;
+    // The secret is stored first, because the key names no other server once it has recorded this one.
+    files.commit(|| ())?;
+    record_signed(host, &signed.into_iter().collect());
     copy.map_or(Ok(()), |path| {
         host.disk().replace(path, text.as_bytes()).path_context("failed to write", path)
     })?;
-
-    let mut alternative = String::new();
-    if kind == Kind::Client {
-        let path = root.join(&folder.name);
-        tools.remember_member(instance, &path);
-        alternative = format!(
-            "To read and write on a page instead, you need only the descriptor:\n  \
-             zipnet join descriptor.json --fingerprint DIGITS \\\n    --state-dir {}\n",
-            word(&path)
-        );
-    }
-    let offline = if key.is_some() { " Keep the key and its .last file offline." } else { "" };
-    let sentence = format!(
-        "The secret of this {} is in {}, and stays here.{offline} Give {} to an operator, and tell all operators \
-         what is printed above. Once you have the deployment.toml that lists it, and the fingerprint from an operator \
-         whom you trust, run:",
-        kind.name(),
-        word(&root.join(&folder.name)),
-        word(copy.unwrap_or(&root.join(folder.path(REQUEST))))
-    );
-    let command =
-        format!("zipnet deployment apply {} deployment.toml \\\n    --fingerprint DIGITS", word(root));
-    host.to_stdout(&format!(
-        "peer id: {}\n{operator}{}\n  {command}\n{alternative}",
-        node.peer,
-        fill(&sentence, "", "")
-    ));
-    Ok(0)
+    Ok(Saved { folder, identities: format!("peer id: {}\n{operator}", node.peer) })
 }
 
 /// The folder of an earlier request with these arguments, or a new one.
@@ -182,4 +193,36 @@ fn sign(host: &Host, key: &Path, instance: &str, server: &Node) -> Result<Statem
     let statement = declares.sign(&identity);
     statement.verify(&Strict)?;
     Ok(statement)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::sample;
+
+    #[test]
+    fn a_signed_request_can_be_repeated_after_a_power_failure() {
+        let arguments = Arguments {
+            folder: "acme".into(),
+            kind: Kind::Server,
+            address: Some("a.example:443".to_owned()),
+            instance: InstanceFlag { name: "acme.test".to_owned() },
+            key: Some("operator.key".into()),
+            to: Some("a.request".into()),
+        };
+        for survives in [false, true] {
+            for writes in 0.. {
+                let (host, disk) = sample::host();
+                disk.fail_after(Some(writes));
+                _ = save(&host, &arguments);
+                if !disk.has_failed() {
+                    break;
+                }
+                disk.restart(|| survives);
+
+                let repeated = save(&host, &arguments).map(drop).map_err(|error| error.to_string());
+                assert_eq!(repeated, Ok(()), "after {writes} writes");
+            }
+        }
+    }
 }

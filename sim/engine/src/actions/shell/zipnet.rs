@@ -7,6 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::parse_peer;
+use zipnet_scenarios_format::command::Call;
 use zipnet_scenarios_format::words::{Aspect, DiskFate};
 
 use super::expansion::Machine;
@@ -40,20 +41,20 @@ pub(super) async fn run<S: Site>(
     node: NodeId,
     machine: &Machine,
     words: &[String],
-    must_fail: bool,
+    call: &Call,
     may_lose_power: bool,
 ) -> StepResult<Done> {
     let arguments = Vec::from_iter(words[1..].iter().map(String::as_str));
     while run.faults.releases_before(node, run.now().after(OUTAGE_MAX)) {
         run.wait_briefly().await?;
     }
-    if !must_fail && matches!(arguments[..], ["stop" | "leave", ..] | ["deployment", "retire", ..]) {
+    if !call.must_fail && matches!(arguments[..], ["stop" | "leave", ..] | ["deployment", "retire", ..]) {
         run.take_from_faults(node)?;
         run.progress.add_acted_on(&[node]);
         run.cluster.cast_mut().keep_down(node);
     }
     let is_change = may_lose_power
-        && !must_fail
+        && !call.must_fail
         && matches!(arguments[..], ["deployment", command, ..] if command != "retire");
     let power_fails_after = if is_change { draw_power_failure(run) } else { None };
     let invocation =
@@ -69,12 +70,10 @@ pub(super) async fn run<S: Site>(
         }
     };
 
-    // Without a file, `apply` succeeds even if a fault has kept an offer from it.
-    let takes_offers =
-        matches!(arguments[..], ["deployment", "apply", _] | ["deployment", "apply", _, "--fingerprint", _]);
-    while !must_fail && calm_from(run) > began {
+    while !call.must_fail && calm_from(run) > began {
         done.was_interrupted = true;
-        if done.output.code == 0 && !takes_offers {
+        // `apply` succeeds even if a fault has kept an offer from it.
+        if done.output.code == 0 && !call.takes_offers() {
             break;
         }
         while run.now() < calm_from(run) {

@@ -17,7 +17,7 @@ use zipnet_core::types::instance::Instance;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
     AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
-    SECRET, SERVERS, UNIVERSE,
+    SERVERS, UNIVERSE,
 };
 use zipnet_link::config::ClientList;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
@@ -255,12 +255,6 @@ impl Cast {
     /// The listed key that all readers of a deployment share, if it is private.
     #[must_use]
     pub fn reader_secret(&self, home: usize) -> Option<String> {
-        if self.is_operated() {
-            // Such a deployment lists no readers, so they use the first server's key.
-            let server = self.of_role(home, Role::Server).find_map(|server| self.installed(server))?;
-            let is_private = server.descriptor.as_ref()?.is_private;
-            return server.files.variables.get(SECRET).filter(|_| is_private).cloned();
-        }
         let first = self.of_role(home, Role::Server).next()?;
         self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))
     }

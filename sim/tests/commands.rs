@@ -1,0 +1,61 @@
+//! Steps that are command lines.
+
+use crate::folder::Folder;
+use crate::support::{has, json_runs};
+
+/// A folder whose `a.toml` has a step with each of these bodies.
+fn with_steps(name: &str, bodies: &[&str]) -> Folder {
+    let mut text = "schema = 2\ntitle = 'Commands'\nprose = 'An operator types.'\n\
+                    [topology]\nservers = 3\naggregators = 1\nclients = 5\n"
+        .to_owned();
+    for (number, body) in (1_u32..).zip(bodies) {
+        text += &format!("[[step]]\nid = 'step-{number}'\nsay = 'Go on.'\n{body}\n");
+    }
+    let folder = Folder::empty(&format!("commands-{name}"));
+    folder.write("a.toml", text);
+    folder
+}
+
+/// The text of the failure of seed 0, which must end with this exit code.
+fn failure(folder: &Folder, code: i32) -> String {
+    let said = folder.exits("run a.toml --seed 0 --check-determinism 0 --format json", code);
+    json_runs(&said.out)[0]["failure"]["detail"].to_string()
+}
+
+#[test]
+fn check_finds_the_mistakes_in_a_command_line() {
+    for (line, expected) in [
+        ("zipnet deployment aply $dir", "aply"),
+        ("zipnet deployment set $dir --max-absnt 0", "--max-absnt"),
+        ("zipnet deployment apply $folder", "`$folder` is not set"),
+        ("zipnet status | grep ready", "without `|`"),
+        ("apt upgrade", "by_hand"),
+        ("zipnet tail", "by_hand"),
+        ("systemctl reload $unit", "one unit after"),
+    ] {
+        let folder = with_steps("check", &[&format!("run = 'server-1$ {line}'")]);
+        has(&folder.exits("check a.toml", 78).all(), expected);
+    }
+}
+
+#[test]
+fn a_step_fails_with_its_command() {
+    let folder = with_steps("exit", &["run = 'server-1$ zipnet deployment remove $dir server-9'"]);
+    has(&failure(&folder, 6), "the deployment has no such node");
+
+    let folder = with_steps("success", &["run = 'server-1$ ! zipnet status'"]);
+    has(&failure(&folder, 6), "succeeds, but must fail");
+
+    let folder = with_steps("output", &["run = '''\nserver-1$ zipnet status\nclients 9…\n'''"]);
+    has(&failure(&folder, 6), "does not print `clients 9…`");
+}
+
+#[test]
+fn an_edited_file_reaches_a_node_only_with_its_restart() {
+    let edit = "run = 'server:all$ echo ZIPNET_ROUND_DEADLINE=20s >>$conf.env'";
+    let restart = "for_each = 'server'\nrun = 'server:each$ systemctl restart $unit && zipnet wait rounds'";
+    let goal = "check.runs-with = { node = 'server:all', env = { ZIPNET_ROUND_DEADLINE = '20s' } }";
+
+    has(&failure(&with_steps("no-restart", &[edit, goal]), 1), "runs with ZIPNET_ROUND_DEADLINE");
+    with_steps("restart", &[edit, restart, goal]).exits("run a.toml --seed 0 --check-determinism 0", 0);
+}
