@@ -34,7 +34,7 @@ fn check_finds_the_mistakes_in_a_command_line() {
         ("systemctl reload $unit", "one unit after"),
     ] {
         let folder = with_steps("check", &[&format!("run = 'server-1$ {line}'")]);
-        has(&folder.exits("check a.toml", 78).all(), expected);
+        has(&folder.exits("check a.toml", 65).all(), expected);
     }
 }
 

@@ -86,9 +86,9 @@ fn a_builtin_failure_is_repeated_by_its_printed_commands() {
         events.iter().map(|event| event["nanos"].as_u64().unwrap()).collect()
     };
     let mut between = nanos("");
-    between.retain(|nanos| (500..=2_500).contains(&(nanos / 1_000_000)));
+    between.retain(|nanos| (500..=12_500).contains(&(nanos / 1_000_000)));
     assert!(!between.is_empty());
-    assert_eq!(nanos(" --from 500ms --until 2.5s"), between);
+    assert_eq!(nanos(" --from 500ms --until 12.5s"), between);
     has(&here.exits(&format!("export {trace} --to ndjson --until 1m30s"), 78).err, "before 90.000 s");
     has(&here.exits(&format!("export {trace} --to html --out {trace}"), 78).err, "would be overwritten");
 }

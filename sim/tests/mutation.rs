@@ -28,7 +28,6 @@ do.start = { node = "client:all" }
 id = "verify"
 say = "Rounds begin."
 until.rounds-finalized = { count = 1, within = "12s" }
-precaution = "It only looks."
 
 [[step]]
 id = "restart"
@@ -54,9 +53,9 @@ fn an_unnoticed_omission_is_reported_everywhere_and_also_by_shards() {
     here.write("a.toml", SCENARIO);
     let said = here.exits(&format!("{RUN} --results all --report report --statement statement"), 3);
     assert_says(&said.out, "step start: needed skipped: `verify` fails: ");
-    assert_says(&said.out, "step verify: precaution: It only looks. skipped: nothing notices");
+    assert_says(&said.out, "step verify: assertion skipped: nothing notices");
     assert_says(&said.out, "step restart: unverified skipped: nothing notices");
-    assert_says(&said.out, "3 steps: 1 needed, 1 precaution, 1 unverified");
+    assert_says(&said.out, "3 steps: 1 needed, 1 unverified, 1 assertion");
     said.fits();
     has(&here.read("report"), "With one mistake at a time");
     let statement: Value = serde_json::from_str(&here.read("statement")).unwrap();
@@ -153,7 +152,10 @@ fn a_passing_mutant_names_its_mistake() {
 fn the_first_scenario_of_a_project_has_no_unverified_step() {
     let here = Folder::temporary();
     here.exits("init .", 0);
-    has(&here.exits("run scenarios --mutate --seeds 2 --mutant-seeds 1", 0).out, "1 precaution");
+    has(
+        &here.exits("run scenarios --mutate --seeds 2 --mutant-seeds 1", 0).out,
+        "4 steps: 1 needed, 3 assertions",
+    );
 }
 
 #[test]

@@ -41,7 +41,9 @@ fn the_modules_of_a_layer_form_no_cycle() {
 
 #[test]
 fn the_modules_of_the_crate_and_the_commands_of_the_program_form_no_cycle() {
-    for (folder, start, user) in [("..", "crate::", "deployment"), (PROGRAM, "crate::tool::", "operator")] {
+    let trees =
+        [("..", "crate::", "deployment", "descriptor"), (PROGRAM, "crate::tool::", "operator", "signals")];
+    for (folder, start, user, used) in trees {
         let mut imports = BTreeMap::<String, BTreeSet<String>>::new();
         for (path, text) in sources(Path::new(folder)) {
             let path = path.strip_prefix(folder).unwrap();
@@ -50,7 +52,7 @@ fn the_modules_of_the_crate_and_the_commands_of_the_program_form_no_cycle() {
             let names = first_names(&text, start).filter(|name| *name != module);
             imports.entry(module.clone()).or_default().extend(names);
         }
-        assert!(imports[user].contains("descriptor"));
+        assert!(imports[user].contains(used));
         assert_no_cycle(imports);
     }
 }

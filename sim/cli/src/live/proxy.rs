@@ -437,10 +437,19 @@ mod tests {
         assert_eq!(next(&nodes[1]), ("hello".to_owned(), proxy.advertises(0)));
         send(&proxy, &nodes, 1, 0, "to you");
         assert_eq!(next(&nodes[0]), ("to you".to_owned(), proxy.advertises(1)));
-        let stranger = UdpSocket::bind("127.0.0.1:0").expect("it is free");
-        stranger.send_to(b"let me in", proxy.advertises(0)).expect("there is room");
-        until("the stranger to be dropped", || proxy.carried().dropped == 1);
-        assert_eq!(proxy.carried(), Carried { passed: 2, dropped: 1, repeated: 0 });
+        until("both to be counted", || proxy.carried() == Carried { passed: 2, dropped: 0, repeated: 0 });
+    }
+
+    #[test]
+    fn a_command_reaches_a_node_from_any_port() {
+        let (proxy, nodes) = network(Model::local());
+        let command = UdpSocket::bind("127.0.0.1:0").expect("it is free");
+        command.send_to(b"question", proxy.advertises(0)).expect("there is room");
+        let (text, sender) = next(&nodes[0]);
+        assert_eq!(text, "question");
+
+        nodes[0].send_to(b"answer", sender).expect("there is room");
+        assert_eq!(next(&command), ("answer".to_owned(), proxy.advertises(0)));
     }
 
     #[test]

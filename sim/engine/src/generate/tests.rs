@@ -10,7 +10,8 @@ const ANY_ORDER: &str = include_str!("../../../../scenarios/faults/any-order.tom
 const MIXED_FEATURES: &str = include_str!("../../../../scenarios/faults/mixed-features.toml");
 
 /// The actions that no row has, and why.
-const WITHOUT_A_ROW: [(&str, &str); 5] = [
+const WITHOUT_A_ROW: [(&str, &str); 6] = [
+    ("run", "the other rows edit nodes, and so cannot be mixed with commands that write their files"),
     ("pause", "the fault of this name does the same, and lets other rows overlap it"),
     ("publish", "the workload does it"),
     ("revoke", "nothing ends it, so it is the loss of a machine, which `remove-server` has"),

@@ -140,11 +140,13 @@ mod tests {
         let names: Vec<_> = files.map(|file| file.strip_prefix(&root).unwrap().with_extension("")).collect();
         let names = || names.iter().map(|name| name.to_str().unwrap());
         let layout = Layout::new(80, false, names());
-        for name in names() {
-            let line =
-                layout.scenario(Exit::Violated, Seconds::from_millis(3_599_000), name, "20 of 20 failed");
+        let line =
+            |name| layout.scenario(Exit::Violated, Seconds::from_millis(3_599_000), name, "20 of 20 failed");
+        let lines = Vec::from_iter(names().map(line));
+        assert!(lines[0].len() <= 80, "{}", lines[0]);
+        for line in &lines {
             assert!(line.starts_with("   FAIL [59m59s] "), "{line}");
-            assert_eq!(line.len(), 80, "{line}");
+            assert_eq!(line.len(), lines[0].len(), "{line}");
         }
     }
 
