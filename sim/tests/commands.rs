@@ -39,11 +39,33 @@ fn check_finds_the_mistakes_in_a_command_line() {
 }
 
 #[test]
+fn a_mistyped_prompt_is_not_taken_for_output() {
+    let lines = ["root@host:~# systemctl stop $unit", "# systemctl stop $unit", "systemctl stop $unit"];
+    for line in lines.into_iter().chain(["server-2$zipnet status", "server-2, server-3$ zipnet status"]) {
+        let folder = with_steps("prompt", &[&format!("run = '''\nserver-1$ zipnet status\n{line}\n'''")]);
+        has(&folder.exits("check a.toml", 65).all(), "expected a prompt such as");
+    }
+    with_steps("blanks", &["run = 'server-1$\tzipnet\u{a0}status'"]).exits("check a.toml", 0);
+}
+
+#[test]
+fn every_server_takes_a_new_share_of_absences_without_a_restart() {
+    let set = "run = 'server-1$ zipnet deployment set $dir --max-absent 0'";
+    let apply = "run = 'server-2,server-3,aggregator-1$ zipnet deployment apply $dir'";
+    let goal =
+        "check.runs-with = { node = 'server:all', env = { ZIPNET_MAX_ABSENT = '0' }, new_process = false }";
+    with_steps("reload", &[set, apply, goal]).exits("run a.toml --seed 0 --check-determinism 0", 0);
+
+    let said = with_steps("early", &[apply, set, apply, goal]).run("run a.toml --seeds 1");
+    has(&said.all(), "had nothing to apply");
+}
+
+#[test]
 fn a_step_fails_with_its_command() {
     let folder = with_steps("exit", &["run = 'server-1$ zipnet deployment remove $dir server-9'"]);
     has(&failure(&folder, 6), "the deployment has no such node");
 
-    let folder = with_steps("success", &["run = 'server-1$ ! zipnet status'"]);
+    let folder = with_steps("success", &["run = '''\nserver-1$ ! zipnet status\nerror…\n'''"]);
     has(&failure(&folder, 6), "succeeds, but must fail");
 
     let folder = with_steps("output", &["run = '''\nserver-1$ zipnet status\nclients 9…\n'''"]);

@@ -110,7 +110,7 @@ impl fmt::Display for Exit {
             Self::Inconclusive => "inconclusive",
             Self::NothingSelected => "nothing was selected to run",
             Self::Diverged => "a repeated run diverged",
-            Self::NotConverged => "no convergence: timed out waiting for a condition",
+            Self::NotConverged => "no convergence: a wait timed out, or a command failed",
             Self::InvalidScenario => "a scenario file is invalid",
             Self::Internal => "a bug in the simulator",
             Self::Configuration => "a value is wrong or missing",

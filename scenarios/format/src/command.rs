@@ -16,6 +16,9 @@ const QUERIES: [&str; 6] = ["status", "health", "nodes", "members", "plan", "wai
 /// Those that control one.
 const ORDERS: [&str; 6] = ["stop", "leave", "retire", "transfer-leadership", "approve", "refuse"];
 
+/// How many braces a word may have. Each multiplies the words that it stands for.
+const BRACES_MAX: usize = 4;
+
 /// Commands that run one after the other.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script(pub Vec<Command>);
@@ -127,7 +130,14 @@ impl Call {
                 let path = if path.is_empty() { words.next().ok_or("a file after `>`")? } else { path };
                 call.redirect = Some(Redirect { path: path.to_owned(), appends: rest.starts_with('>') });
             } else if is_unsupported(word) {
-                return Err(format!("plain commands, joined only by `&&`, without `{word}`"));
+                let instead = match word.as_str() {
+                    "|" => " (to search the output, write the expected line below the command)",
+                    _ if call.words.first().is_some_and(|first| first == "for") => {
+                        " (a prompt can name several machines)"
+                    }
+                    _ => "",
+                };
+                return Err(format!("plain commands, joined only by `&&`, without `{word}`{instead}"));
             } else if !call.words.is_empty() || !["sudo", "export"].contains(&word.as_str()) {
                 call.words.push(word.clone());
             }
@@ -144,7 +154,10 @@ pub fn is_name(text: &str) -> bool {
 
 fn is_unsupported(word: &str) -> bool {
     let is_operator = ["|", "||", "&"].contains(&word) || word.starts_with('<') || word.starts_with("2>");
-    is_operator || word.ends_with(';') || word.contains("$(") || word.contains('`')
+    let lists = Vec::from_iter(word.split('{').skip(1).filter_map(|rest| Some(rest.split_once('}')?.0)));
+    let has_odd_braces =
+        word.matches('{').count() > BRACES_MAX || lists.iter().any(|list| list.contains(".."));
+    is_operator || has_odd_braces || word.ends_with(';') || word.contains("$(") || word.contains('`')
 }
 
 impl Command {
@@ -229,6 +242,13 @@ impl FromStr for Script {
                 last.output.push(Pattern(line.trim().to_owned()));
             }
         }
+        let is_vague =
+            |command: &Command| command.output.is_empty() && command.calls.iter().any(|call| call.must_fail);
+        if commands.iter().any(is_vague) {
+            return Err(
+                "a line of the error below a command with `!`, so that no other failure passes".to_owned()
+            );
+        }
         if commands.is_empty() { Err("a command".to_owned()) } else { Ok(Self(commands)) }
     }
 }
@@ -285,7 +305,20 @@ mod tests {
 
     #[test]
     fn other_syntax_is_refused() {
-        for line in ["a | b", "a; b", "a $(b)", "a <b", "a 2>&1", "a &&", "a 'b", "a >", "a \\"] {
+        for line in [
+            "a | b",
+            "a; b",
+            "a $(b)",
+            "a <b",
+            "a 2>&1",
+            "a &&",
+            "a 'b",
+            "a >",
+            "a \\",
+            "! a",
+            "a {1..3}",
+            "a {,}{,}{,}{,}{,}",
+        ] {
             assert!(format!("$ {line}").parse::<Script>().is_err(), "{line}");
         }
     }

@@ -5,9 +5,11 @@ use std::path::PathBuf;
 
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_operator::error::CliError;
+use zipnet_operator::member::consent;
 
 use super::folder;
 use crate::tool::memberships;
+use crate::tool::system;
 
 /// A membership, as a reader uses it.
 pub(in crate::tool) struct MemberAccess {
@@ -22,7 +24,7 @@ pub(in crate::tool) fn member_access(
     environment: &BTreeMap<String, String>,
 ) -> Result<Option<MemberAccess>, CliError> {
     let is_joined = |path: &PathBuf| {
-        zipnet_operator::member::consent::joined_with(&crate::tool::system::host(), path)
+        consent::joined_with(&system::host(), path)
             .is_ok_and(|own| own.is_some_and(|own| own.fingerprint() == descriptor.fingerprint()))
     };
     let Some(path) = memberships::folders(environment).find(is_joined) else {

@@ -26,10 +26,35 @@ pub(super) fn read(body: &mut Body<'_, '_, '_>) -> Option<Vec<Placed<Do>>> {
     let Some(value) = body.value("run") else { return Some(Vec::new()) };
     let text =
         argument::text(body.reader, value, || "command lines, such as 'server-1$ zipnet status'".to_owned())?;
-    let sessions = split(body.reader, text, value.span())?;
+    // Notes from a web page have other blanks.
+    let text = text.replace(['\t', '\u{a0}'], " ");
+    if let Some(line) = text.lines().map(str::trim).find(|line| lacks_prompt(line)) {
+        let span = body.reader.text_within(line, value.span()).unwrap_or_else(|| value.span());
+        let expected = "a prompt such as `server-1$ ` or `server-1,server-2$ ` before a command (output that looks like \
+                        one begins with `…`)";
+        body.reader.error(Kind::Syntax, span, expected, format!("`{line}`"));
+        return None;
+    }
+    let sessions = split(body.reader, &text, value.span())?;
     // Every session is read, so that every error is seen.
     let actions = Vec::from_iter(sessions.iter().map(|session| actions_of(body.reader, session)));
     Some(actions.into_iter().collect::<Option<Vec<_>>>()?.concat())
+}
+
+/// Whether a line is meant as a command, but would be read as output or as a comment.
+fn lacks_prompt(line: &str) -> bool {
+    let is_program = |word: &str| ["zipnet", "systemctl", "sudo"].contains(&word);
+    match Vec::from_iter(line.split_whitespace().take(2))[..] {
+        [] => false,
+        ["#", second] => is_program(second),
+        [first, _] if first.ends_with('$') => false,
+        [first, second] if first.ends_with(',') || first.ends_with('#') => {
+            second.ends_with('$') || is_program(second)
+        }
+        [first, ..] => {
+            is_program(first) || first.find('$').is_some_and(|sign| sign > 0 && !first.starts_with('-'))
+        }
+    }
 }
 
 fn split<'a>(reader: &mut Reader<'_>, text: &'a str, whole: Range<usize>) -> Option<Vec<Session<'a>>> {

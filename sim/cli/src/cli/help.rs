@@ -47,7 +47,7 @@ const RESULT_CODES: &[(&str, &str)] = &[
     ("70", "a bug in the simulator"),
     ("65", "a scenario file is invalid"),
     ("5", "a repeated run diverged"),
-    ("6", "no convergence: timed out waiting for a condition"),
+    ("6", "no convergence: a wait timed out, or a command failed"),
     ("3", "inconclusive: stopped early, hit a limit, or never saw a required event"),
     ("0", "every expectation held"),
 ];

@@ -35,10 +35,16 @@ use crate::vacuity::Effect;
 const SHOWN_LINES: usize = 12;
 
 /// What a program has done.
-pub(crate) struct Done {
+struct Done {
     output: Output,
     effect: Effect,
     /// Whether a fault may have changed its output.
+    was_interrupted: bool,
+}
+
+/// What is left to know of a command line that has succeeded.
+pub(crate) struct Succeeded {
+    effect: Effect,
     was_interrupted: bool,
 }
 
@@ -57,11 +63,11 @@ pub(super) async fn run_on<S: Site>(
     let mut interrupted = Vec::new();
     for node in select_machines(run, machines).await? {
         for command in &script.0 {
-            let done = run_command(run, node, command).await?;
-            effects.push(done.effect);
-            if done.was_interrupted {
-                interrupted
-                    .extend(command.calls.iter().filter(|call| call.takes_offers()).map(|call| (node, call)));
+            let Succeeded { effect, was_interrupted } = run_command(run, node, command).await?;
+            effects.push(effect);
+            if was_interrupted {
+                let applies = command.calls.iter().filter(|call| call.takes_offers());
+                interrupted.extend(applies.map(|call| (node, call)));
             }
         }
     }
@@ -91,7 +97,7 @@ pub(crate) async fn run_command<S: Site>(
     run: &mut Run<'_, S>,
     node: NodeId,
     command: &Command,
-) -> StepResult<Done> {
+) -> StepResult<Succeeded> {
     // A value that a power failure has kept from the operator would be missing later.
     let may_lose_power = command.output.iter().all(|pattern| pattern.variable().is_none());
     let mut printed = String::new();
@@ -120,7 +126,7 @@ pub(crate) async fn run_command<S: Site>(
         run.shell_variables.extend(pattern.variable().map(|name| (name.to_owned(), word.to_owned())));
         rest = pattern.after(rest);
     }
-    Ok(Done { output: Output::default(), effect: Effect::any(effects), was_interrupted: !is_complete })
+    Ok(Succeeded { effect: Effect::any(effects), was_interrupted: !is_complete })
 }
 
 async fn run_call<S: Site>(
@@ -147,7 +153,9 @@ async fn run_call<S: Site>(
         }
         _ => utilities::run(run.cluster.site().files(), &machine.shared, &words).into(),
     };
-    if let Some(redirect) = call.redirect.as_ref().filter(|_| done.output.code == 0) {
+    if let Some(redirect) = &call.redirect
+        && done.output.code == 0
+    {
         let files = run.cluster.site().files();
         let text = core::mem::take(&mut done.output.stdout);
         let path = machine.expand_word(&redirect.path).map(|path| machine.shared.join(Path::new(&path)));
@@ -164,6 +172,7 @@ fn failure<S: Site>(run: &Run<'_, S>, node: NodeId, command: &Command, how: &str
     let last = String::from_iter(
         lines[lines.len().saturating_sub(SHOWN_LINES)..].iter().map(|line| format!("\n  {line}")),
     );
-    let detail = format!("`{}` on {} {how}{last}", command.on_one_line(), run.cluster.name(node));
+    let hint = if last.contains("not found") { "\nnote: machines share only the current folder" } else { "" };
+    let detail = format!("`{}` on {} {how}{last}{hint}", command.on_one_line(), run.cluster.name(node));
     run.failures().not_converged(Some(node), detail)
 }

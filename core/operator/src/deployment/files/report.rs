@@ -6,6 +6,9 @@ use std::path::Path;
 use crate::shell::quoted;
 use crate::words::{fill, names};
 
+/// What a command prints if the folder and its nodes are up to date.
+pub const NOTHING_TO_CHANGE: &str = "Nothing needs to change.";
+
 #[derive(Default)]
 pub(crate) struct Report {
     /// Each change, with the nodes or files that it concerns.
@@ -119,7 +122,7 @@ impl Report {
     /// Everything but the steps.
     pub(crate) fn text(&self, root: &Path, is_dry: bool) -> String {
         let is_done = self.verdict() == Verdict::Agrees && self.notes.is_empty();
-        let unchanged = if is_done { "Nothing needs to change." } else { "No file changes." };
+        let unchanged = if is_done { NOTHING_TO_CHANGE } else { "No file changes." };
         let mut lines = Vec::from_iter((!self.has_changes()).then(|| unchanged.to_owned()));
         for (heading, Grouped { entries, .. }) in [
             (

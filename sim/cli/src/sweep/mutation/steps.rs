@@ -87,7 +87,7 @@ fn advice(kind: StepKind, omission: &Mistake) -> String {
     let remedy = match omission {
         _ if kind == StepKind::Incident => "Wait for the symptom of this incident, or check it.".to_owned(),
         Mistake::OmitNode(node) => format!("State the goal for {node} too, in a later step."),
-        _ => "State its goal in a later step, for example with `check.runs-with`.".to_owned(),
+        _ => "State its goal, for example with `check.runs-with`, in a later step that comes before the next change.".to_owned(),
     };
     format!("{remedy} If no run can show the need, say why in the step's `precaution`.")
 }

@@ -46,6 +46,10 @@ pub(crate) fn gloss(result: &RunResult) -> &'static str {
         {
             " (unfinished)"
         }
+        // The text of such a failure begins with the command line.
+        Verdict::NotConverged if result.failure.as_ref().is_some_and(|it| it.detail.starts_with('`')) => {
+            " (a command failed)"
+        }
         Verdict::NotConverged => " (timed out)",
         Verdict::Diverged => " (a repetition had other events)",
         Verdict::Violated | Verdict::Inconclusive => "",

@@ -100,7 +100,11 @@ fn check_unit<S: Site>(run: &Run<'_, S>, node: NodeId, request: &Request<'_>) ->
         }
         None => return Err(format!("{unit} has no files here. A machine runs one node, as {own}")),
     };
-    if is_own { Ok(()) } else { Err(format!("{unit} is not the unit of this machine's node")) }
+    if is_own {
+        Ok(())
+    } else {
+        Err(format!("{unit} is not the unit of this machine's node, which is $unit"))
+    }
 }
 
 /// Returns when the node answers, as the units do.

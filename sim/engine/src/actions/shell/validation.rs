@@ -82,6 +82,11 @@ fn check_program(call: &Call, words: &[String]) -> Result<(), String> {
         "zipnet" => check_zipnet(call, words),
         "systemctl" => Request::parse(arguments).map(drop),
         "sleep" => utilities::duration(arguments).map(drop).ok_or_else(|| "one duration".to_owned()),
+        "ssh" => Err("a prompt that names the machine, in place of `ssh`".to_owned()),
+        "cd" => Err("paths in place of `cd`".to_owned()),
+        program if program.contains(['/', '=']) || program.starts_with('-') => {
+            Err("the plain name of a program as the first word".to_owned())
+        }
         program => {
             let Some((_, letters, least)) = PROGRAMS.iter().find(|(name, ..)| *name == program) else {
                 let names = PROGRAMS.map(|(name, ..)| name).join(", ");
@@ -104,7 +109,8 @@ fn check_zipnet(call: &Call, words: &[String]) -> Result<(), String> {
             return "a command of zipnet that is simulated, or else the line in `by_hand`".to_owned();
         }
         let text = error.to_string();
-        let reason = text.split("\n\n").next().unwrap_or_default().trim_start_matches("error: ");
+        let reason = text.split("Usage:").next().unwrap_or_default().trim_start_matches("error: ");
+        let reason = reason.split("For more information").next().unwrap_or_default();
         format!("arguments that zipnet accepts ({})", Vec::from_iter(reason.split_whitespace()).join(" "))
     })?;
     let stays = match parsed {

@@ -7,6 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::parse_peer;
+use zipnet_operator::NOTHING_TO_CHANGE;
 use zipnet_scenarios_format::command::Call;
 use zipnet_scenarios_format::words::{Aspect, DiskFate};
 
@@ -20,6 +21,7 @@ use crate::run::Run;
 use crate::site::Site;
 use crate::site::cast::NodeId;
 use crate::site::shells::{CommandState, Invocation, Output};
+use crate::vacuity::Effect;
 
 /// On odd seeds, the power fails under this many of a thousand commands, if they write enough.
 const POWER_FAILURE_PERMILLE: u32 = 400;
@@ -60,13 +62,35 @@ pub(super) async fn run<S: Site>(
     let invocation =
         Invocation { words: words.to_vec(), environment: machine.environment(), power_fails_after };
 
+    let mut done = execute_under_faults(run, node, call, &invocation).await?;
+    if call.takes_offers() && !done.was_interrupted && done.output.stdout.contains(NOTHING_TO_CHANGE) {
+        done.effect = Effect::Missing(format!("{} had nothing to apply", run.cluster.name(node)));
+    }
+    if done.output.code == 0 {
+        service::follow(run, node)?;
+        take_notes(run, node, &arguments, &done.output);
+        if let ["deployment", "publish", folder, ..] = arguments[..] {
+            note_publication(run, &machine.shared.join(folder));
+        }
+    }
+    planned_stops::note_wait(run);
+    Ok(done)
+}
+
+/// Runs it, and repeats it if a fault may have made it fail.
+async fn execute_under_faults<S: Site>(
+    run: &mut Run<'_, S>,
+    node: NodeId,
+    call: &Call,
+    invocation: &Invocation,
+) -> StepResult<Done> {
     let mut began = run.now();
     let mut done = match execute(run, node, invocation.clone()).await? {
         Some(output) => Done::from(output),
         None => {
             run.processes().record_fault("power-failure", node);
             reboot(run, node).await?;
-            Done { was_interrupted: true, ..repeat(run, node, &invocation).await?.into() }
+            Done { was_interrupted: true, ..repeat(run, node, invocation).await?.into() }
         }
     };
 
@@ -80,17 +104,9 @@ pub(super) async fn run<S: Site>(
             run.wait_briefly().await?;
         }
         began = run.now();
-        let repeated = repeat(run, node, &invocation).await?;
+        let repeated = repeat(run, node, invocation).await?;
         done.output = Output { stdout: done.output.stdout + &repeated.stdout, ..repeated };
     }
-
-    if done.output.code == 0 {
-        take_notes(run, node, &arguments, &done.output);
-        if let ["deployment", "publish", folder, ..] = arguments[..] {
-            note_publication(run, &machine.shared.join(folder));
-        }
-    }
-    planned_stops::note_wait(run);
     Ok(done)
 }
 
