@@ -15,11 +15,13 @@ use crate::deployment::rules::plan::Effect;
 use crate::deployment::rules::plan::installation::{Decision, History, Installed};
 use crate::error::{CliError, Context as _, bail};
 use crate::system::{Host, Mode};
-use crate::writes::Files;
+use crate::writes::{Files, is_half_written};
 
 /// This folder holds secrets, so services cannot read it.
 const PRIVATE: &str = "zipnet";
 const PUBLIC: &str = "zipnet-public";
+/// The extension of the file that has a service's [`History`].
+const HISTORY: &str = "history";
 const CLIENT_SECRET: &str = "[Service]\nLoadCredential=zipnet-secret:/etc/zipnet/%i.secret\n";
 
 pub(crate) struct Machine {
@@ -68,9 +70,35 @@ impl Machine {
     }
 
     pub(crate) fn lock(host: &Host) -> Result<Self, CliError> {
-        let Self { root, files } = Self::read(host);
-        host.create_root(files.root(), Mode::Service).path_context("failed to create", files.root())?;
-        Ok(Self { files: Files::lock(host, files.root())?, root })
+        Self::lock_below(host, host.services().root())
+    }
+
+    fn lock_below(host: &Host, root: PathBuf) -> Result<Self, CliError> {
+        let etc = root.join("etc");
+        host.create_root(&etc, Mode::Service).path_context("failed to create", &etc)?;
+        let was_interrupted = is_half_written(host, &etc);
+        let mut machine = Self { files: Files::lock(host, &etc)?, root };
+        if was_interrupted {
+            machine.renew_restarts()?;
+        }
+        Ok(machine)
+    }
+
+    /// After a power failure, the services have started before their update was completed, and so with the old files.
+    fn renew_restarts(&mut self) -> Result<(), CliError> {
+        let paths =
+            self.files.names(Path::new(PRIVATE))?.into_iter().map(|name| Path::new(PRIVATE).join(name));
+        for path in paths.filter(|path| path.extension().is_some_and(|it| it == HISTORY)) {
+            let mut history = self.history(&path)?;
+            history.restart_since = history.restart_since.and(Some(self.files.host().wall_clock()));
+            self.files.update(path, serde_json::to_vec(&history)?, Mode::Secret);
+        }
+        self.files.commit(|| ())
+    }
+
+    fn history(&self, path: &Path) -> Result<History, CliError> {
+        let Some(bytes) = self.files.read(path)? else { return Ok(History::default()) };
+        serde_json::from_slice(&bytes).map_err(|reason| self.files.unreadable(path, reason))
     }
 
     /// The path by which [`Self::files`] knows the file in a setting.
@@ -151,14 +179,13 @@ impl Machine {
     }
 
     fn installed(&self, service: &Service) -> Result<Installed, CliError> {
-        let (files, path) = (&self.files, service.private("history"));
-        let history = files.read(&path)?.map(|it| serde_json::from_slice::<History>(&it)).transpose();
+        let files = &self.files;
         let settings = read_settings(files, &service.private("env"))?.unwrap_or_default();
         Ok(Installed {
             node: self.configuration(settings).advice("correct or delete it, and install again")?,
             given: read_settings(files, &service.private("env.installed"))?,
             revision: node_folder::revision(files, &service.public().join(REVISION))?,
-            history: history.map_err(|reason| files.unreadable(&path, reason))?.unwrap_or_default(),
+            history: self.history(&service.private(HISTORY))?,
         })
     }
 
@@ -231,7 +258,29 @@ impl Machine {
         } else if !self.awaits_restart(service) {
             history.restart_since = None;
         }
-        self.files.update(service.private("history"), serde_json::to_vec(&history)?, Mode::Secret);
+        self.files.update(service.private(HISTORY), serde_json::to_vec(&history)?, Mode::Secret);
         self.files.commit(|| ())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::system::sample;
+
+    #[test]
+    fn an_update_that_is_completed_after_a_power_failure_needs_a_restart_from_then_on() {
+        let (host, disk) = sample::host();
+        let path = Path::new("zipnet/acme.history");
+        let lock = || Machine::lock_below(&host, "/home".into()).unwrap();
+        let history = History { restart_since: Some(host.wall_clock() + 1), ..History::default() };
+
+        let mut machine = lock();
+        machine.files.write(path, serde_json::to_vec(&history).unwrap(), Mode::Secret);
+        machine.files.commit(|| disk.fail_after(Some(1))).unwrap_err();
+        drop(machine);
+        disk.restart(|| true);
+
+        assert_eq!(lock().history(path).unwrap().restart_since, Some(host.wall_clock()));
     }
 }
