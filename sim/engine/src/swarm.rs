@@ -22,6 +22,9 @@ use crate::strike::{anybody_may_end, longer, span, with_faults};
 /// Extra milliseconds added to timeouts after a storm.
 const PATIENCE: u64 = 120_000;
 
+/// The milliseconds after which every node has noticed an incident.
+const SYMPTOMS: u64 = 45_000;
+
 /// How many storms a run has, on average.
 const STORMS: usize = 3;
 
@@ -62,7 +65,12 @@ pub fn stormy(scenario: &Scenario, seed: u64) -> Scenario {
     }
     scenario.steps.clear();
     for (place, step) in whole.steps.iter().enumerate() {
+        let awaited = step.untils.len();
         let mut step = patient(step);
+        // A later command expects the symptom for which the step no longer waits.
+        if step.untils.len() < awaited && whole.scripts().next().is_some() {
+            step.acts.push(wait(&step, SYMPTOMS));
+        }
         if storms.contains(&place) {
             step.acts.push(wait(&step, one_of(random, &[3_000, 10_000, 25_000, 60_000])));
         }

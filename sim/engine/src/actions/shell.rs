@@ -43,9 +43,10 @@ struct Done {
 }
 
 /// What is left to know of a command line that has succeeded.
-pub(crate) struct Succeeded {
+pub(crate) struct Succeeded<'a> {
     effect: Effect,
-    was_interrupted: bool,
+    /// Its calls of `apply` from which a fault may have kept an offer.
+    unanswered: Vec<&'a Call>,
 }
 
 impl From<Output> for Done {
@@ -63,12 +64,9 @@ pub(super) async fn run_on<S: Site>(
     let mut interrupted = Vec::new();
     for node in select_machines(run, machines).await? {
         for command in &script.0 {
-            let Succeeded { effect, was_interrupted } = run_command(run, node, command).await?;
+            let Succeeded { effect, unanswered } = run_command(run, node, command).await?;
             effects.push(effect);
-            if was_interrupted {
-                let applies = command.calls.iter().filter(|call| call.takes_offers());
-                interrupted.extend(applies.map(|call| (node, call)));
-            }
+            interrupted.extend(unanswered.into_iter().map(|call| (node, call)));
         }
     }
     // A restart loses the offer of a server that has left, and the other machines offer that change only now.
@@ -93,16 +91,17 @@ async fn select_machines<S: Site>(run: &mut Run<'_, S>, machines: &Nodes) -> Ste
 }
 
 /// Runs one line, and fails the step unless it succeeds and prints what the file expects.
-pub(crate) async fn run_command<S: Site>(
+pub(crate) async fn run_command<'a, S: Site>(
     run: &mut Run<'_, S>,
     node: NodeId,
-    command: &Command,
-) -> StepResult<Succeeded> {
+    command: &'a Command,
+) -> StepResult<Succeeded<'a>> {
     // A value that a power failure has kept from the operator would be missing later.
     let may_lose_power = command.output.iter().all(|pattern| pattern.variable().is_none());
     let mut printed = String::new();
     let mut effects = Vec::new();
     let mut is_complete = true;
+    let mut unanswered = Vec::new();
     for call in &command.calls {
         let Done { output, effect, was_interrupted } = run_call(run, node, call, may_lose_power).await?;
         printed += &Machine::of(run, node).as_seen_there(&format!("{}\n{}", output.stdout, output.stderr));
@@ -116,17 +115,23 @@ pub(crate) async fn run_command<S: Site>(
         }
         effects.push(effect);
         is_complete &= !was_interrupted;
+        if was_interrupted && zipnet::has_found_no_offer(call, &output) {
+            unanswered.push(call);
+        }
     }
     let mut rest = printed.as_str();
-    for pattern in command.output.iter().filter(|pattern| is_complete || pattern.variable().is_some()) {
+    for pattern in &command.output {
         // Results and notes are separate streams, so an earlier line may match too.
         let Some(word) = pattern.find(rest).or_else(|| pattern.find(&printed)) else {
+            if !is_complete && pattern.variable().is_none() {
+                continue;
+            }
             return Err(failure(run, node, command, &format!("does not print `{}`", pattern.0), &printed));
         };
         run.shell_variables.extend(pattern.variable().map(|name| (name.to_owned(), word.to_owned())));
         rest = pattern.after(rest);
     }
-    Ok(Succeeded { effect: Effect::any(effects), was_interrupted: !is_complete })
+    Ok(Succeeded { effect: Effect::any(effects), unanswered })
 }
 
 async fn run_call<S: Site>(

@@ -13,6 +13,7 @@ use super::{
     running, set, summary,
 };
 use crate::deployment::files::folder::Deployment;
+use crate::deployment::files::report::APPLIED;
 use crate::deployment::rules::description::file;
 use crate::deployment::rules::plan::Step;
 use crate::deployment::rules::plan::pauses::Cause;
@@ -193,7 +194,7 @@ impl Pass<'_> {
             return Ok(Err(Declined));
         }
         if is_shown && !self.is_dry && deployment.report.has_changes() {
-            report = "\nApplied.\n".to_owned();
+            report = format!("\n{APPLIED}\n");
         }
         Ok(Ok(Agreed { deployment, steps, report, rehearsal }))
     }

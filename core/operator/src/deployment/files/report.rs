@@ -6,6 +6,8 @@ use std::path::Path;
 use crate::shell::quoted;
 use crate::words::{fill, names};
 
+/// What a command prints once the operator has agreed to the change that it has shown.
+pub const APPLIED: &str = "Applied.";
 /// What a command prints if the folder and its nodes are up to date.
 pub const NOTHING_TO_CHANGE: &str = "Nothing needs to change.";
 

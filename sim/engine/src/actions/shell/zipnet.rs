@@ -7,7 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::parse_peer;
-use zipnet_operator::NOTHING_TO_CHANGE;
+use zipnet_operator::{APPLIED, NOTHING_TO_CHANGE};
 use zipnet_scenarios_format::command::Call;
 use zipnet_scenarios_format::words::{Aspect, DiskFate};
 
@@ -96,8 +96,7 @@ async fn execute_under_faults<S: Site>(
 
     while !call.must_fail && calm_from(run) > began {
         done.was_interrupted = true;
-        // `apply` succeeds even if a fault has kept an offer from it.
-        if done.output.code == 0 && !call.takes_offers() {
+        if done.output.code == 0 && !has_found_no_offer(call, &done.output) {
             break;
         }
         while run.now() < calm_from(run) {
@@ -149,6 +148,11 @@ async fn execute<S: Site>(
             CommandState::Exited(output) => return Ok(Some(output)),
         }
     }
+}
+
+/// `apply` succeeds even if a fault has kept an offer from it.
+pub(super) fn has_found_no_offer(call: &Call, output: &Output) -> bool {
+    call.takes_offers() && !output.stdout.contains(APPLIED)
 }
 
 /// Until when the scenario's transient faults may make a command fail.
