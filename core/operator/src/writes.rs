@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-pub(crate) use self::journal::is_half_written;
+pub(crate) use self::journal::{awaits_completion, is_half_written};
 use crate::error::{CliError, bail};
 use crate::system::{Host, Mode};
 

@@ -58,7 +58,7 @@ pub(super) fn commit(
 }
 
 pub(super) fn recover(host: &Host, root: &Path) -> Result<(), CliError> {
-    if host.exists(&root.join(COMMITTED)) {
+    if awaits_completion(host, root) {
         let journal = Journal { host, root, entries: read(host, &root.join(COMMITTED))? };
         journal.keep_edits()?;
         journal.complete()?;
@@ -69,6 +69,11 @@ pub(super) fn recover(host: &Host, root: &Path) -> Result<(), CliError> {
         Journal { host, root, entries }.undo()?;
     }
     Ok(())
+}
+
+/// Whether a change below this root was interrupted after its commit point.
+pub(crate) fn awaits_completion(host: &Host, root: &Path) -> bool {
+    host.exists(&root.join(COMMITTED))
 }
 
 /// Whether a change to the files of this folder is in progress, or was interrupted.

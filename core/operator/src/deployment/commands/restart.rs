@@ -10,6 +10,7 @@ use zipnet_facts::variable::ALLOWED_SERVERS;
 use super::{install, running};
 use crate::deployment::files::folder::Deployment;
 use crate::deployment::files::install::site::Site;
+use crate::deployment::files::report::ONLY_INSTALLED;
 use crate::deployment::rules::local::NodeFolder;
 use crate::deployment::rules::node::Kind;
 use crate::deployment::rules::plan::{Effect, Step, progress};
@@ -98,7 +99,7 @@ async fn follow(
     let unit = format!("zipnet-{}@{service}", folder.kind.unit());
     restart(host, folder, &unit, &Target::local(host, &state))
         .await
-        .context(format!("the change is installed, but restarting {unit} has failed"))
+        .context(format!("{ONLY_INSTALLED} {unit} has failed"))
         .advice(format!(
             "run zipnet deployment apply later, or systemctl restart {unit}, which pauses the log"
         ))?;

@@ -15,7 +15,7 @@ use crate::deployment::rules::plan::Effect;
 use crate::deployment::rules::plan::installation::{Decision, History, Installed};
 use crate::error::{CliError, Context as _, bail};
 use crate::system::{Host, Mode};
-use crate::writes::{Files, is_half_written};
+use crate::writes::{Files, awaits_completion};
 
 /// This folder holds secrets, so services cannot read it.
 const PRIVATE: &str = "zipnet";
@@ -76,7 +76,7 @@ impl Machine {
     fn lock_below(host: &Host, root: PathBuf) -> Result<Self, CliError> {
         let etc = root.join("etc");
         host.create_root(&etc, Mode::Service).path_context("failed to create", &etc)?;
-        let was_interrupted = is_half_written(host, &etc);
+        let was_interrupted = awaits_completion(host, &etc);
         let mut machine = Self { files: Files::lock(host, &etc)?, root };
         if was_interrupted {
             machine.renew_restarts()?;
