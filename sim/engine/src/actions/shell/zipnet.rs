@@ -172,6 +172,7 @@ async fn recover<S: Site>(
         output.code = 0;
     }
     // Nor does it wait until its server has sent the offer.
+    service::follow(run, node)?;
     run.wait(OFFER_TIME).await?;
     run.pauses.excuse_until(run.cluster.now());
     Ok(output)
