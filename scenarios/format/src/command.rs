@@ -290,7 +290,7 @@ mod tests {
     use super::*;
 
     fn script(text: &str) -> Script {
-        text.parse().unwrap()
+        text.parse().expect("it is valid")
     }
 
     #[test]

@@ -273,7 +273,8 @@ mod tests {
         let (host, disk) = sample::host();
         let path = Path::new("zipnet/acme.history");
         let lock = || Machine::lock_below(&host, "/home".into()).unwrap();
-        let history = History { restart_since: Some(host.wall_clock() + 1), ..History::default() };
+        let mut history = History::default();
+        history.restart_since = Some(host.wall_clock() + 1);
 
         let mut machine = lock();
         machine.files.write(path, serde_json::to_vec(&history).unwrap(), Mode::Secret);
