@@ -65,6 +65,7 @@ stage_misuse() { sweep misuse --builtin misuse --control --seeds 5; }
 stage_generated() {
   sweep generated scenarios/faults/mixed-features.toml --seeds 150 --check-determinism 0.02
   sweep generated-plain scenarios/faults/any-order.toml --seeds 10 --check-determinism 0.02
+  sweep generated-commands scenarios/faults/operated-changes.toml --seeds 10 --check-determinism 0.02
 }
 
 stage_canaries() { sweep canaries --builtin canaries; }

@@ -219,7 +219,7 @@ fn admits_newcomer(scenario: &Scenario) -> bool {
 /// Generated actions assume the initial topology, so the steps before them may only wait.
 fn only_waits(body: &mut Body<'_, '_, '_>, steps: &[Step]) {
     let mut acts = steps.iter().flat_map(|step| &step.acts);
-    if let Some(act) = acts.find(|act| !matches!(act.verb, Do::Wait { .. })) {
+    if let Some(act) = acts.find(|act| !act.verb.is_wait()) {
         let span = body.value_span("generated");
         let expected = "steps that only `wait`, because the seed generates the other actions";
         body.reader.error(Kind::Unreachable, span, expected, format!("`{}`", act.verb.verb()));

@@ -3,7 +3,7 @@
 //! - `table`: everything that can happen, one row each. There is no recipe for a situation: rows meet by chance.
 //! - `procedure`: begins rows at random times, and ends them
 //! - `instance`: which nodes there are, so that a row names the right ones
-//! - `changes`, `mistakes`: the rows that need code
+//! - `changes`, `commands`, `mistakes`: the rows that need code
 //! - `features`, `layout`: what the seed adds to the topology
 //! - `template`: the notation of rows
 //!
@@ -22,6 +22,7 @@ use self::procedure::Procedure;
 pub(crate) use self::table::draw_fault;
 
 mod changes;
+mod commands;
 mod features;
 mod instance;
 mod layout;
@@ -40,9 +41,14 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let mut random = Random::new(seed).fork("generated");
     let actions = generated.actions.0.draw(&mut |bound| random.below(bound)).get();
 
-    let mut whole = without_operator(scenario);
+    // Commands need the schema that has an operator.
+    let mut whole = if scenario.is_operated() {
+        Scenario { generated: None, ..scenario.clone() }
+    } else {
+        without_operator(scenario)
+    };
     let mut threats = features::Threats::default();
-    if generated.features {
+    if generated.features && !scenario.is_operated() {
         threats = features::draw(&mut whole, random.fork("features"));
     }
     let mut whole = layout::drawn(whole, seed);
@@ -59,6 +65,9 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
     let (steps, faults) = parse(&whole, &script.text, generated.place);
     whole.steps.extend(steps);
     whole.faults.extend(faults);
+    if whole.is_operated() {
+        whole.allow_any_pause();
+    }
     Cow::Owned(whole)
 }
 

@@ -43,7 +43,7 @@ impl Reader for EmbeddedReader {
     }
 
     fn proxy_failure(&self) -> Option<String> {
-        self.link.proxy_failure().map(|failure| failure.to_string())
+        self.link.proxy_failure()
     }
 
     fn exit(&self) -> Pending<'_, Result<Exit, CliError>> {

@@ -34,6 +34,8 @@ pub(super) enum Kind {
     Relay,
     /// A client that takes part in rounds.
     Client,
+    /// Such a client that the instance began with.
+    FoundingClient,
     /// Such a client that also reads, like `zipnet join`.
     Member,
     /// A client that only reads, also an archive.
@@ -57,6 +59,8 @@ pub(super) enum Given {
 
 #[derive(Debug)]
 pub(super) struct Instance {
+    /// Whether the nodes start from the files that commands write.
+    pub(super) is_operated: bool,
     topology: Deployment,
     threats: Threats,
     has_history: bool,
@@ -85,6 +89,7 @@ impl Instance {
             }
         }
         Self {
+            is_operated: scenario.is_operated(),
             has_history: topology.env_of(Role::Aggregator).get(HISTORY_DAYS).is_some_and(|it| !it.is_empty()),
             listed_servers: nodes.iter().copied().filter(|node| node.role == Role::Server).collect(),
             topology,
@@ -120,6 +125,7 @@ impl Instance {
             Kind::Aggregator => role == Role::Aggregator && !self.is(node, Kind::Relay),
             Kind::Relay => self.topology.is_relay(role, number),
             Kind::Client => role == Role::Client && !self.is(node, Kind::Reader),
+            Kind::FoundingClient => self.is(node, Kind::Client) && self.topology.starts(role, number),
             Kind::Member => self.has_history && self.is(node, Kind::Client) && number % 2 == 1,
             Kind::Reader => self.topology.reads(role, number),
             Kind::Resuming => self.topology.resumes(role, number),

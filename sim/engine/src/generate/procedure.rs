@@ -7,6 +7,7 @@ use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_sim_world::random::Random;
 
+use super::commands;
 use super::instance::{Instance, Kind, Node};
 use super::row::{Begin, Hold, Needs, Row};
 use super::table::{ABBREVIATIONS, ROWS, fill_fault};
@@ -72,7 +73,11 @@ impl Procedure {
             taken: scenario.ids().map(str::to_owned).collect(),
         };
         let mut lots = Vec::new();
-        for row in ROWS {
+        let is_operated = procedure.instance.is_operated;
+        if is_operated {
+            commands::begin(&mut procedure);
+        }
+        for row in ROWS.iter().filter(|row| row.fits(is_operated)) {
             if procedure.random.permille(500) {
                 lots.extend((0..row.weight).map(|_| row));
             }
@@ -88,6 +93,9 @@ impl Procedure {
         }
         while let Some(last) = procedure.ongoing.iter().map(|it| it.ends_at).max() {
             procedure.run_until(last);
+        }
+        if is_operated {
+            commands::end(&mut procedure);
         }
         procedure.await_health();
         procedure.into_script()
@@ -106,7 +114,7 @@ impl Procedure {
 
         let is_alone = row.costs_a_vote || matches!(row.holds, Hold::Shared(_) | Hold::Once);
         let count = match row.begins {
-            Begin::Change(change) => return change(self, nodes[0]),
+            Begin::Change(change) | Begin::Commands(change) => return change(self, nodes[0]),
             _ if is_alone || !self.random.permille(SEVERAL_PERMILLE) => 1,
             _ => 1 + self.random.index(2 * nodes.len()),
         };
@@ -137,7 +145,7 @@ impl Procedure {
         let other = self.random.pick(&others).copied();
         let actions = match row.begins {
             Begin::Actions(template) => self.expand(template, node, other),
-            Begin::Fault(_) | Begin::Change(_) => Vec::new(),
+            Begin::Fault(_) | Begin::Change(_) | Begin::Commands(_) => Vec::new(),
         };
         if actions.is_empty() && matches!(row.begins, Begin::Actions(template) if !template.is_empty()) {
             return None;
@@ -160,6 +168,19 @@ impl Procedure {
         self.push_step(name, format!("{node}: {name}."), actions, String::new());
     }
 
+    /// Appends a step in which each of these machines runs these lines.
+    pub(super) fn run(&mut self, name: &str, machines: &[Node], lines: &[&str]) {
+        let Some(nodes) = template::argument(machines) else { return };
+        let commands = String::from_iter(lines.iter().map(|line| format!("$ {line}\n")));
+        let action = format!("run = {{ node = {nodes}, commands = {commands:?} }}");
+        self.push_step(name, format!("{}: {name}.", machines[0]), vec![action], String::new());
+    }
+
+    /// Appends a step with this `until` or `check`.
+    pub(super) fn expect(&mut self, name: &str, say: &str, conditions: String) {
+        self.push_step(name, say.to_owned(), Vec::new(), conditions);
+    }
+
     fn expand(&mut self, template: &str, node: Node, other: Option<Node>) -> Vec<String> {
         // Some node must take a statement.
         if STATEMENT_VERBS.iter().any(|verb| template.contains(verb))
@@ -172,6 +193,12 @@ impl Procedure {
         let template = ABBREVIATIONS.iter().fold(template, |text, (short, long)| {
             template::draw(&text, &mut self.random).replace(short, long)
         });
+        // An installed node has its bootstrap peers.
+        let template = if self.instance.is_operated {
+            template.replace(", bootstrap = $other_servers", "")
+        } else {
+            template
+        };
         let subsets = self.random.fork(&format!("subsets {}", self.steps.len()));
         let nodes = |placeholder: &str| {
             if let Some(all) = placeholder.strip_prefix("some_") {

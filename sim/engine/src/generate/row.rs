@@ -3,6 +3,9 @@
 use super::instance::{Given, Kind, Node};
 use super::procedure::Procedure;
 
+/// Parts of the actions that edit a node.
+const EDITS: [&str; 5] = ["set-env", "allow-", "statement", "bootstrap", "end-logs"];
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Row {
     pub(super) name: &'static str,
@@ -28,6 +31,8 @@ pub(super) enum Begin {
     Fault(&'static str),
     /// Code that changes the instance. It returns `None` if that is not possible, and must then have changed nothing.
     Change(fn(&mut Procedure, Node) -> Option<()>),
+    /// The same, for code that runs the operators' commands.
+    Commands(fn(&mut Procedure, Node) -> Option<()>),
 }
 
 /// The actions that end a row, and what they wait for. Whatever is in their way ends first.
@@ -87,6 +92,27 @@ impl Row {
         change: fn(&mut Procedure, Node) -> Option<()>,
     ) -> Self {
         Self { begins: Begin::Change(change), weight: 1, ..Self::does(name, on, "") }
+    }
+
+    pub(super) const fn commands(
+        name: &'static str,
+        on: &'static [Kind],
+        run: fn(&mut Procedure, Node) -> Option<()>,
+    ) -> Self {
+        Self { begins: Begin::Commands(run), ..Self::does(name, on, "") }
+    }
+
+    /// A node has either the files that commands write, or the settings that verbs edit.
+    pub(super) fn fits(&self, is_operated: bool) -> bool {
+        let edits = |actions: &str| EDITS.iter().any(|edit| actions.contains(edit));
+        match self.begins {
+            Begin::Commands(_) => is_operated,
+            Begin::Change(_) => !is_operated,
+            Begin::Actions(actions) => {
+                !is_operated || !(edits(actions) || self.ends.is_some_and(|end| edits(end.actions)))
+            }
+            Begin::Fault(_) => true,
+        }
     }
 
     pub(super) const fn until(self, actions: &'static str) -> Self {

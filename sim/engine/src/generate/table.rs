@@ -11,7 +11,7 @@ use super::instance::Kind::{
 };
 use super::row::Hold::{Once, Part, Process, Shared};
 use super::row::{Begin, Needs, Row};
-use super::{changes, mistakes, template};
+use super::{changes, commands, mistakes, template};
 
 /// A fault can make a process slow to stop. `RESTART` comes first, because it contains `START`.
 pub(super) const ABBREVIATIONS: [(&str, &str); 4] = [
@@ -128,6 +128,14 @@ pub(super) const ROWS: &[Row] = &[
     Row::does("misstate", &[Server], "publish-statement = { operator = $operator, servers = $spare_server }")
         .until(STATE_SERVERS).holding(Shared("statements")).weight(1),
 
+    // The operators' commands.
+    Row::commands("pass-on", &[Server, Aggregator], commands::pass_on).weight(12),
+    Row::commands("admit-member", &[Server], commands::admit_member).weight(6),
+    Row::commands("remove-member", &[Server], commands::remove_member).weight(4),
+    Row::commands("add-standby", &[Server], commands::add_standby),
+    Row::commands("add-server", &[Server], commands::add_server),
+    Row::commands("rotate-server", &[Server], commands::rotate_server),
+    Row::commands("remove-server", &[Server], commands::remove_server).weight(4),
     // Readers and archives.
     Row::does("web-server", &[Archive],
         "serve = { node = $node, state = '<down|throttled|stale|truncated|forged|empty|altered|unsigned|missigned|\
@@ -185,7 +193,7 @@ pub(super) const ROWS: &[Row] = &[
 pub(crate) fn draw_fault(random: &mut Random) -> String {
     let faults = ROWS.iter().filter_map(|row| match row.begins {
         Begin::Fault(fault) => Some((fault, row.on)),
-        Begin::Actions(_) | Begin::Change(_) => None,
+        Begin::Actions(_) | Begin::Change(_) | Begin::Commands(_) => None,
     });
     let (fault, on) = *random.pick(&Vec::from_iter(faults)).expect("the table has faults");
 

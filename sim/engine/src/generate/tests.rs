@@ -8,10 +8,10 @@ use super::*;
 
 const ANY_ORDER: &str = include_str!("../../../../scenarios/faults/any-order.toml");
 const MIXED_FEATURES: &str = include_str!("../../../../scenarios/faults/mixed-features.toml");
+const OPERATED: &str = include_str!("../../../../scenarios/faults/operated-changes.toml");
 
 /// The actions that no row has, and why.
-const WITHOUT_A_ROW: [(&str, &str); 6] = [
-    ("run", "the other rows edit nodes, and so cannot be mixed with commands that write their files"),
+const WITHOUT_A_ROW: [(&str, &str); 5] = [
     ("pause", "the fault of this name does the same, and lets other rows overlap it"),
     ("publish", "the workload does it"),
     ("revoke", "nothing ends it, so it is the loss of a machine, which `remove-server` has"),
@@ -20,8 +20,11 @@ const WITHOUT_A_ROW: [(&str, &str); 6] = [
 ];
 
 static PROCEDURES: LazyLock<Vec<Scenario>> = LazyLock::new(|| {
-    let scenario = read(MIXED_FEATURES);
-    (0..300).map(|seed| whole(&scenario, seed).into_owned()).collect()
+    let draw = |text, seeds| {
+        let scenario = read(text);
+        (0..seeds).map(move |seed| whole(&scenario, seed).into_owned())
+    };
+    draw(MIXED_FEATURES, 300).chain(draw(OPERATED, 60)).collect()
 });
 
 static TEXTS: LazyLock<Vec<String>> = LazyLock::new(|| PROCEDURES.iter().map(Scenario::to_toml).collect());

@@ -192,7 +192,7 @@ mod tests {
             variables: conventions("acme", "server-1", Role::Server),
             addresses: addresses.map(|(host, address)| (host.to_owned(), address.to_owned())).into(),
         };
-        let script: Script = format!("$ {line}").parse().unwrap();
+        let script: Script = format!("$ {line}").parse()?;
         Ok(machine.expand_without_files(&script.0[0].calls[0])?.join(" "))
     }
 
