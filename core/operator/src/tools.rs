@@ -33,13 +33,8 @@ pub trait Tools {
         flags: &BTreeMap<String, String>,
         folder: Option<&Path>,
     ) -> Result<ProxyChoice, CliError>;
-    /// Starts a reader with a temporary identity, through which this statement is to be sent.
-    fn start_reader(
-        &self,
-        config: Config,
-        statement: &Statement,
-        observer: Observer,
-    ) -> Result<Box<dyn Reader>, CliError>;
+    /// Starts a reader with a temporary identity, through which a statement can be sent.
+    fn start_reader(&self, config: Config, observer: Observer) -> Result<Box<dyn Reader>, CliError>;
     /// Prints what `look` returns again and again, until the operator ends that.
     fn watch<'a>(&'a self, interval: Duration, is_json: bool, look: &'a Look<'a>) -> Pending<'a, Outcome>;
     /// Notes that the account has a member's identity for this instance in `folder`, and warns if it has another.
@@ -56,6 +51,8 @@ pub type Look<'a> = dyn Fn() -> Pending<'a, Result<String, NotFound>> + 'a;
 pub trait Reader {
     /// Controls it.
     fn handle(&self) -> &Handle;
+    /// Gives it a statement, which it passes on. Returns whether that was new to it, or `None` if it has ended.
+    fn offer<'a>(&'a self, statement: &'a Statement) -> Pending<'a, Option<bool>>;
     /// Whether a server proves its identity at an address. The dial takes the reader's proxy.
     fn reaches<'a>(&'a self, server: PeerId, address: &'a str) -> Pending<'a, bool>;
     /// Why its proxy could not be used, if that is so.

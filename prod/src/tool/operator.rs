@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use zipnet_core::signatures::descriptor::Statement;
 use zipnet_link::config::{Config, ProxyChoice};
 use zipnet_operator::Command;
 use zipnet_operator::error::{CliError, Outcome};
@@ -50,12 +49,7 @@ impl Tools for Program<'_> {
         proxy::choose(flags, folder)
     }
 
-    fn start_reader(
-        &self,
-        config: Config,
-        _: &Statement,
-        observer: Observer,
-    ) -> Result<Box<dyn Reader>, CliError> {
+    fn start_reader(&self, config: Config, observer: Observer) -> Result<Box<dyn Reader>, CliError> {
         Ok(Box::new(reader::EmbeddedReader::start(config, observer)?))
     }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::task::JoinHandle;
+use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::id::PeerId;
 use zipnet_link::config::Config;
 use zipnet_link::connection::transport::{Address, Connection as _, Link as _};
@@ -33,6 +34,10 @@ impl EmbeddedReader {
 impl Reader for EmbeddedReader {
     fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    fn offer<'a>(&'a self, statement: &'a Statement) -> Pending<'a, Option<bool>> {
+        Box::pin(async { Some(self.handle.offer_statement(statement.clone()).await? == Ok(true)) })
     }
 
     fn reaches<'a>(&'a self, server: PeerId, address: &'a str) -> Pending<'a, bool> {

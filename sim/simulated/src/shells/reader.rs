@@ -15,14 +15,19 @@ use zipnet_operator::system::{Pending, System as _};
 use zipnet_operator::tools::{Observer, Reader};
 use zipnet_properties::access::Access;
 use zipnet_properties::{Request, Seen};
+use zipnet_sim_engine::site::cast::NodeId;
 use zipnet_sim_node::defect::Defects;
 use zipnet_sim_world::disk::Crash;
 use zipnet_sim_world::runtime::now;
 use zipnet_sim_world::{Host, Process, SimWorld};
 
 use super::session::Session;
+use crate::collector::Collector;
 
 pub(super) struct SimulatedReader {
+    /// Where its command runs.
+    machine: NodeId,
+    collector: Collector,
     host: Host,
     world: SimWorld,
     handle: Handle,
@@ -30,20 +35,14 @@ pub(super) struct SimulatedReader {
 }
 
 impl SimulatedReader {
-    pub(super) fn start(
-        session: &Session,
-        mut config: Config,
-        statement: &Statement,
-        observer: Observer,
-    ) -> Self {
+    pub(super) fn start(session: &Session, mut config: Config, observer: Observer) -> Self {
         let secret = Arc::new(NodeSecret::from_bytes(session.random()));
         let reader = Identity::from_secret(&secret).peer();
         config.reader_key = config.secret.replace(secret);
-        let show = |seen: Seen<'_>| session.collector.look(session.node, now(), seen);
         if let Some(key) = &config.reader_key {
-            show(Seen::Access(Access::Reads { reader, key: Identity::from_secret(key).peer() }));
+            let access = Access::Reads { reader, key: Identity::from_secret(key).peer() };
+            session.collector.look(session.node, now(), Seen::Access(access));
         }
-        show(Seen::Request(Request::Statement(statement)));
 
         let mut host =
             session.simulation.host(&session.name, Address(format!("{}:7000", session.name)), reader);
@@ -54,13 +53,25 @@ impl SimulatedReader {
             own = Some(world.clone());
             zipnet_sim_node::run(world, Defects::default(), config, controls)
         });
-        Self { host, world: own.expect("the program was made"), handle, process: RefCell::new(Some(process)) }
+        Self {
+            machine: session.node,
+            collector: session.collector.clone(),
+            host,
+            world: own.expect("the program was made"),
+            handle,
+            process: RefCell::new(Some(process)),
+        }
     }
 }
 
 impl Reader for SimulatedReader {
     fn handle(&self) -> &Handle {
         &self.handle
+    }
+
+    fn offer<'a>(&'a self, statement: &'a Statement) -> Pending<'a, Option<bool>> {
+        self.collector.look(self.machine, now(), Seen::Request(Request::Statement(statement)));
+        Box::pin(async { Some(self.handle.offer_statement(statement.clone()).await? == Ok(true)) })
     }
 
     fn reaches<'a>(&'a self, server: PeerId, address: &'a str) -> Pending<'a, bool> {

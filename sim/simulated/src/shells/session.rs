@@ -10,7 +10,6 @@ use std::{future, io};
 use clap::Parser as _;
 use futures_channel::oneshot;
 use openraft_rt::AsyncRuntime as _;
-use zipnet_core::signatures::descriptor::Statement;
 use zipnet_core::types::time::Time;
 use zipnet_facts::ExitCode;
 use zipnet_link::admin::Answer;
@@ -252,13 +251,8 @@ impl Tools for Program {
         Ok("none".parse::<ProxyChoice>()?)
     }
 
-    fn start_reader(
-        &self,
-        config: Config,
-        statement: &Statement,
-        observer: Observer,
-    ) -> Result<Box<dyn Reader>, CliError> {
-        Ok(Box::new(SimulatedReader::start(&self.0, config, statement, observer)))
+    fn start_reader(&self, config: Config, observer: Observer) -> Result<Box<dyn Reader>, CliError> {
+        Ok(Box::new(SimulatedReader::start(&self.0, config, observer)))
     }
 
     fn watch<'a>(&'a self, _: Duration, _: bool, _: &'a Look<'a>) -> Pending<'a, Outcome> {

@@ -114,11 +114,13 @@ pub(crate) async fn run(
     Ok(deployment)
 }
 
-/// The secret of a node in this folder. Every node lists a published server already, so that is preferred.
+/// The secret of a node in this folder. Every node lists a published server, even one that is about to leave, so that is
+/// preferred.
 fn listed_secret(deployment: &Deployment) -> Option<PathBuf> {
-    let secrets = deployment.folders.iter().filter(|folder| folder.is_active()).filter_map(|folder| {
+    let secrets = deployment.folders.iter().filter_map(|folder| {
         let path = folder.file(SECRET_FILE).filter(|path| deployment.files.exists(path))?;
-        Some((deployment.next.is_published(folder.peer?), deployment.files.root().join(path)))
+        let is_published = deployment.next.is_published(folder.peer?);
+        (is_published || folder.is_active()).then(|| (is_published, deployment.files.root().join(path)))
     });
     secrets.max().map(|(_, path)| path)
 }

@@ -17,7 +17,7 @@ use zipnet_flags::ProxyFlag;
 use zipnet_flags::table::Values;
 use zipnet_link::config::descriptor::{Descriptor, address_hints, parse_statement};
 use zipnet_link::config::{Build, Config, ConfigError, content_key, read_files};
-use zipnet_link::control::{Distribution, Handle};
+use zipnet_link::control::Distribution;
 
 use self::guard::Guard;
 use self::history::HistoryUpdate;
@@ -28,7 +28,7 @@ use crate::descriptor::statements::Key;
 use crate::descriptor::{changes, read, summary};
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::system::Host;
-use crate::tools::Tools;
+use crate::tools::{Reader, Tools};
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a peer may take to send a newer statement that it has reported. A report is not signed, and may be false.
@@ -133,7 +133,7 @@ pub(crate) async fn publish(
         .bootstrap
         .extend(address_hints(&updated.operators).into_iter().filter(|hint| !known.contains(hint)));
     let sightings = Sightings::default();
-    let reader = tools.start_reader(config, &statement, sightings.observer())?;
+    let reader = tools.start_reader(config, sightings.observer())?;
     let handle = reader.handle();
     let mut guard = Guard::new(host, &descriptor, &statement, &*reader, &sightings, publication.is_forced);
     let mut history = HistoryUpdate::new(host, handle, publication, &statement, &sightings);
@@ -143,7 +143,7 @@ pub(crate) async fn publish(
         if let Err(refusal) = guard.check_ended_logs().await? {
             return Some(Err(refusal));
         }
-        deliver(host, handle, &statement, &mut guard, &mut history, &mut only_servers).await
+        deliver(host, &*reader, &statement, &mut guard, &mut history, &mut only_servers).await
     };
 
     let deadline = host.now().after(limit);
@@ -234,12 +234,13 @@ fn reader_config(
 /// stopped.
 async fn deliver(
     host: &Host,
-    handle: &Handle,
+    reader: &dyn Reader,
     statement: &Statement,
     guard: &mut Guard<'_>,
     history: &mut HistoryUpdate<'_>,
     only_servers: &mut bool,
 ) -> Option<Result<&'static str, CliError>> {
+    let handle = reader.handle();
     let sequence = statement.declares.sequence;
     let (mut first_report, mut was_missing, mut has_sent_history) = (None, false, false);
     loop {
@@ -265,7 +266,7 @@ async fn deliver(
                         return Some(Err(reason));
                     }
                 }
-                was_missing |= handle.offer_statement(statement.clone()).await? == Ok(true);
+                was_missing |= reader.offer(statement).await?;
             }
         }
         let has_it = |role| held == sequence && reports(&known, statement).any(|it| it == (role, sequence));
