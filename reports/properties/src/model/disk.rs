@@ -69,7 +69,7 @@ impl Disk {
             Seen::Fact(fact) => self.tell(now, fact, is_faulty),
             Seen::Setting(Setting::Config(config)) => {
                 self.kept_max = config.tuning.keep_after_snapshot + config.tuning.snapshot_every;
-                (self.logged, self.purges) = Default::default();
+                self.purges.clear();
             }
             Seen::Internal(Internal::Acknowledges { term, index }) => {
                 self.term = self.term.max(term);
@@ -122,6 +122,7 @@ impl Disk {
             }
             Fact::Spawning { .. } => {
                 (self.term, self.acknowledged, self.snapshot, self.signed) = Default::default();
+                self.logged = None;
             }
             Fact::VoteSynced { term, .. } => (self.term, self.voted) = (*term, *term),
             Fact::Restored { .. } => self.is_restored = true,
@@ -165,6 +166,8 @@ impl Disk {
 
 #[cfg(test)]
 mod tests {
+    use zipnet_core::types::id::Role;
+
     use super::*;
 
     #[test]
@@ -188,6 +191,16 @@ mod tests {
             assert!(!holds(Fact::GoesOn, &Stored { entries, ..sound.clone() }));
         }
         assert!(!holds(Fact::GoesOn, &Stored { snapshot: Some(2), ..sound }));
+    }
+
+    #[test]
+    fn only_a_new_process_may_log_the_same_trusted_servers() {
+        let mut disk = Disk::default();
+        let mut see = |fact: &Fact| disk.see(Time(0), Seen::Fact(fact), false).is_ok();
+        let believed = Fact::ServersBelieved { servers: vec![PeerId::default()] };
+        let spawning = Fact::Spawning { role: Role::Aggregator, peer: PeerId::default() };
+
+        assert_eq!([&believed, &spawning, &believed, &believed].map(&mut see), [true, true, true, false]);
     }
 
     #[test]
