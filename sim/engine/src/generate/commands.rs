@@ -79,7 +79,7 @@ pub(super) fn add_standby(procedure: &mut Procedure, author: Node) -> Option<()>
 }
 
 pub(super) fn add_server(procedure: &mut Procedure, author: Node) -> Option<()> {
-    start_server(procedure, author, "add-server", "add $dir server")
+    start_server(procedure, author, "further-server", "add $dir server")
 }
 
 pub(super) fn rotate_server(procedure: &mut Procedure, old: Node) -> Option<()> {
@@ -96,7 +96,7 @@ pub(super) fn remove_server(procedure: &mut Procedure, old: Node) -> Option<()> 
     }
     agree(procedure);
     let remove = format!("zipnet deployment remove $dir {} {}", id(old), key_flag(procedure, old));
-    procedure.run("remove-server", &[old], &[&remove, "zipnet deployment publish $dir"]);
+    procedure.run("drop-server", &[old], &[&remove, "zipnet deployment publish $dir"]);
     retire(procedure, old);
     Some(())
 }

@@ -133,9 +133,9 @@ pub(super) const ROWS: &[Row] = &[
     Row::commands("admit-member", &[Server], commands::admit_member).weight(6),
     Row::commands("remove-member", &[Server], commands::remove_member).weight(4),
     Row::commands("add-standby", &[Server], commands::add_standby),
-    Row::commands("add-server", &[Server], commands::add_server),
+    Row::commands("further-server", &[Server], commands::add_server),
     Row::commands("rotate-server", &[Server], commands::rotate_server),
-    Row::commands("remove-server", &[Server], commands::remove_server).weight(4),
+    Row::commands("drop-server", &[Server], commands::remove_server).weight(4),
     // Readers and archives.
     Row::does("web-server", &[Archive],
         "serve = { node = $node, state = '<down|throttled|stale|truncated|forged|empty|altered|unsigned|missigned|\
