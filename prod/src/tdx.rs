@@ -1,7 +1,8 @@
 //! The program `zipnet-tdx`: guest images, TDX quotes, release manifests and collateral. It contacts no node.
 //!
 //! Each subcommand has a module of its name, with its arguments in `Arguments` and its action in `run`. They share
-//! `arguments`, `input` (reading files), `text` and `quote_service`. [`platform`] requests a quote from the platform.
+//! `arguments`, `input` (reading files), `text` and `quote_service`.
+//! `zipnet_transport::platform` requests a quote from the platform.
 //!
 //! The verification rules are in [`zipnet_tdx`].
 

@@ -1,7 +1,7 @@
 //! The failure detector of the servers and the aggregator: a sans-IO wrapper around foca, which implements SWIM.
 //!
 //! Gossip only suggests which peers to dial, and never costs a server its vote: [`crate::server::members`] derives
-//! membership from the log. Addresses are distributed separately, as signed entries in [`book`].
+//! membership from the log. Addresses are distributed separately, as signed entries in `zipnet_link::connection::gossip::book`.
 //!
 //! It is driven like the role state machines: pass every input to [`Gossip::handle`], and tick at [`Gossip::deadline`].
 

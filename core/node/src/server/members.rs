@@ -2,7 +2,7 @@
 //!
 //! - [`plan`]: the leader's next change of the Raft membership
 //! - [`reach`]: connectivity between the voters, and which of them should lead
-//! - [`removal`]: whether a server can be removed, for the operator's tool
+//! - `zipnet_link::committee::members::removal`: whether a server can be removed, for the operator's tool
 
 pub mod plan;
 pub mod reach;
