@@ -39,6 +39,15 @@ fn check_finds_the_mistakes_in_a_command_line() {
 }
 
 #[test]
+fn generated_commands_refuse_the_features_that_they_cannot_found() {
+    let check = "run = 'server-1$ zipnet deployment check $dir'\n[generated]\nactions = 3";
+    with_steps("generated", &[check]).exits("check a.toml", 0);
+
+    let folder = with_steps("features", &[&format!("{check}\nfeatures = true")]);
+    has(&folder.exits("check a.toml", 65).all(), "found `features`");
+}
+
+#[test]
 fn a_mistyped_prompt_is_not_taken_for_output() {
     let lines = ["root@host:~# systemctl stop $unit", "# systemctl stop $unit", "systemctl stop $unit"];
     for line in lines.into_iter().chain(["server-2$zipnet status", "server-2, server-3$ zipnet status"]) {

@@ -48,7 +48,7 @@ pub fn whole(scenario: &Scenario, seed: u64) -> Cow<'_, Scenario> {
         without_operator(scenario)
     };
     let mut threats = features::Threats::default();
-    if generated.features && !scenario.is_operated() {
+    if generated.features {
         threats = features::draw(&mut whole, random.fork("features"));
     }
     let mut whole = layout::drawn(whole, seed);

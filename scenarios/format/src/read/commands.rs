@@ -171,6 +171,10 @@ fn unsupported_setup(scenario: &Scenario) -> Option<&'static str> {
         ),
         (scenario.floors.servers.is_some(), "`min_servers`"),
         (
+            scenario.generated.as_ref().is_some_and(|it| it.features),
+            "`features`, which adds guests and readers",
+        ),
+        (
             !scenario.hardened && Role::ALL.into_iter().any(starts),
             "an open instance that runs before the first step",
         ),
