@@ -9,9 +9,6 @@ use super::procedure::Procedure;
 use super::row::{Needs, Row};
 use super::table::{LIST_ALL_CLIENTS, STATE_SERVERS};
 
-/// With two servers, one outage halts progress.
-const SERVERS_MIN: usize = 3;
-
 /// A node that an earlier step has stopped starts after a while.
 const STOPPED: Row = Row::does("stopped", &[], "").down_until("START");
 
@@ -79,11 +76,7 @@ fn start_server(procedure: &mut Procedure, operator: Option<Node>) -> Option<Nod
 }
 
 pub(super) fn remove_server(procedure: &mut Procedure, server: Node) -> Option<()> {
-    let is_last_of_operator = procedure.instance.named("stated", server) == [server];
-    if procedure.instance.all(Kind::Server).len() <= SERVERS_MIN
-        || is_last_of_operator
-        || procedure.instance.has_lost_an_unstated_server()
-    {
+    if !procedure.instance.can_do_without(server) || procedure.instance.has_lost_an_unstated_server() {
         return None;
     }
     procedure.await_votes();

@@ -10,7 +10,6 @@ use super::template;
 
 /// With fewer, the floor would let no member be absent.
 const MEMBERS_MIN: usize = 5;
-const SERVERS_MIN: usize = 3;
 
 const SHARE: &str = "cp $dir/deployment.toml .";
 const APPLY: &str = "zipnet deployment apply $dir deployment.toml";
@@ -25,7 +24,7 @@ pub(super) fn begin(procedure: &mut Procedure) {
 /// Every folder gets every change, and every node must then have the right lists.
 pub(super) fn end(procedure: &mut Procedure) {
     agree(procedure);
-    procedure.run("check", &keepers(procedure), &["zipnet deployment check $dir"]);
+    procedure.run("check", &procedure.instance.keepers(), &["zipnet deployment check $dir"]);
     let [servers, clients] = [Kind::Server, Kind::Client].map(|kind| procedure.instance.all(kind));
     let [servers, clients] = [servers, clients].map(|nodes| template::argument(&nodes).expect("it has some"));
     let goal = format!("check.runs-with = {{ node = {servers}, servers = {servers}, clients = {clients} }}");
@@ -89,9 +88,7 @@ pub(super) fn rotate_server(procedure: &mut Procedure, old: Node) -> Option<()> 
 }
 
 pub(super) fn remove_server(procedure: &mut Procedure, old: Node) -> Option<()> {
-    if procedure.instance.all(Kind::Server).len() <= SERVERS_MIN
-        || procedure.instance.named("stated", old) == [old]
-    {
+    if !procedure.instance.can_do_without(old) {
         return None;
     }
     agree(procedure);
@@ -122,7 +119,7 @@ fn start_server(procedure: &mut Procedure, author: Node, name: &str, change: &st
 fn retire(procedure: &mut Procedure, old: Node) {
     procedure.run("retire", &[old], &[SHARE, "zipnet deployment retire $dir server"]);
     procedure.instance.remove(old);
-    procedure.run("apply", &keepers(procedure), &[APPLY]);
+    procedure.run("apply", &procedure.instance.keepers(), &[APPLY]);
 }
 
 /// Ends every fault, gives every folder every change, and waits for a round.
@@ -131,19 +128,14 @@ fn agree(procedure: &mut Procedure) {
     procedure.await_votes();
     // The description gathers the changes on its first pass, and spreads them on its second.
     procedure.run("share", &procedure.instance.all(Kind::Server)[..1], &[SHARE]);
-    procedure.run("gather", &keepers(procedure), &[APPLY, SHARE]);
-    procedure.run("spread", &keepers(procedure), &[APPLY]);
+    procedure.run("gather", &procedure.instance.keepers(), &[APPLY, SHARE]);
+    procedure.run("spread", &procedure.instance.keepers(), &[APPLY]);
     let rounds = "until.rounds-finalized = { count = 2, within = '5m' }".to_owned();
     procedure.expect("rounds", "Rounds continue.", rounds);
 }
 
-/// The nodes that have a deployment folder.
-fn keepers(procedure: &Procedure) -> Vec<Node> {
-    [Kind::Server, Kind::Aggregator].map(|kind| procedure.instance.all(kind)).concat()
-}
-
 fn others_than(procedure: &Procedure, author: Node) -> Vec<Node> {
-    keepers(procedure).into_iter().filter(|node| *node != author).collect()
+    procedure.instance.keepers().into_iter().filter(|node| *node != author).collect()
 }
 
 fn key_flag(procedure: &Procedure, server: Node) -> String {

@@ -10,6 +10,9 @@ use zipnet_scenarios_format::scenario::Deployment;
 
 use super::features::Threats;
 
+/// With two servers, one outage halts progress.
+const SERVERS_MIN: usize = 3;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Node {
     pub(super) role: Role,
@@ -156,10 +159,7 @@ impl Instance {
             "other_clients" => without_node(Kind::Client),
             "readers" => [self.all(Kind::Reader), self.all(Kind::Member)].concat(),
             "guests" => self.all(Kind::Guest),
-            // The nodes that have a list of clients.
-            "keepers" => {
-                if_described(self.nodes.iter().copied().filter(|it| it.role != Role::Client).collect())
-            }
+            "keepers" => if_described(self.keepers()),
             "operators" => self.operators.keys().copied().collect(),
             "operator" => Vec::from_iter(operator),
             // What that operator's statement should name.
@@ -167,6 +167,16 @@ impl Instance {
             "spare_server" => Vec::from_iter(self.spare(Kind::Server)),
             _ => panic!("there is no placeholder `{placeholder}`"),
         }
+    }
+
+    /// The nodes that have a list of clients.
+    pub(super) fn keepers(&self) -> Vec<Node> {
+        self.nodes.iter().copied().filter(|it| it.role != Role::Client).collect()
+    }
+
+    /// Whether enough servers would remain, and one of the same operator.
+    pub(super) fn can_do_without(&self, server: Node) -> bool {
+        self.all(Kind::Server).len() > SERVERS_MIN && self.named("stated", server) != [server]
     }
 
     pub(super) fn spare(&self, kind: Kind) -> Option<Node> {
