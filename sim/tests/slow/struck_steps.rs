@@ -149,17 +149,24 @@ fn procedures_end_whoever_is_struck_in_whichever_step() {
 
 #[test]
 fn a_leaving_server_that_loses_power_after_its_announcement_need_not_exit_cleanly() {
-    let scenario = read_scenario(&shipped("runbooks/05-rotate-long-term-key-open.toml"));
+    for hardened in [false, true] {
+        let mut scenario = read_scenario(&shipped("runbooks/05-rotate-long-term-key-open.toml"));
+        scenario.hardened = hardened;
 
-    for (victim, is_checked) in [("server-2", true), ("server-3", false)] {
-        let is_wanted =
-            |case: &Case| scenario.steps[case.step].id == "announce" && case.victim.to_string() == victim;
-        let case = strike::machines(&scenario).into_iter().find(is_wanted).unwrap();
-        let crashed = strike::crashed(&scenario, &case, 1, DiskFate::LoseAll);
+        for (victim, is_checked) in [("server-2", true), ("server-3", false)] {
+            let is_wanted =
+                |case: &Case| scenario.steps[case.step].id == "announce" && case.victim.to_string() == victim;
+            let case = strike::machines(&scenario).into_iter().find(is_wanted).unwrap();
+            let crashed = strike::crashed(&scenario, &case, 1, DiskFate::LoseAll);
 
-        let mut checks =
-            crashed.steps.iter().filter(|step| crashed.executes(step)).flat_map(|step| &step.checks);
-        assert_eq!(checks.any(|check| matches!(check.verb, Check::ExitCode { .. })), is_checked, "{victim}");
+            let mut checks =
+                crashed.steps.iter().filter(|step| crashed.executes(step)).flat_map(|step| &step.checks);
+            assert_eq!(
+                checks.any(|check| matches!(check.verb, Check::ExitCode { .. })),
+                is_checked,
+                "{victim}"
+            );
+        }
     }
 }
 
