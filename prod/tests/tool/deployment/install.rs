@@ -108,10 +108,22 @@ fn an_outdated_or_weakened_folder_is_installed_only_with_force() {
 }
 
 #[test]
+fn every_kind_of_node_can_be_installed() {
+    let folder = Folder::init(&format!(
+        "{ADDRESSES} --clients 2 --relays r.example:1 --public --archive https://archive.example/"
+    ));
+    for node in ["server-1", "aggregator-1", "relay-1", "client-1", "archive-1"] {
+        let (code, output) = install(&folder, node, &[node]);
+        assert_eq!(code, 0, "{output}");
+    }
+    assert!(folder.read("root/etc/zipnet/archive-1.archive.env").contains("OPTIONS=--metrics="));
+}
+
+#[test]
 fn a_folder_passes_no_other_variable_to_the_service() {
     let folder = Folder::init(&format!("{ADDRESSES} --clients 2"));
     let settings = folder.read("client-1/node.env");
-    for line in ["DANGER_ZIPNET_TEST=true", "LD_PRELOAD=./library.so"] {
+    for line in ["DANGER_ZIPNET_TEST=true", "LD_PRELOAD=./library.so", "OPTIONS=--help"] {
         folder.edit("client-1/node.env", |_| format!("{line}\n{settings}"));
         let before = folder.contents();
         let (code, output) = install(&folder, "client-1", &["--force"]);

@@ -4,6 +4,7 @@ use zipnet_link::config::env_file::{self, Setting};
 use zipnet_link::config::list_lines;
 
 use super::error::Error;
+use super::node::{ARCHIVE_OPTIONS, Kind};
 
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct EnvFile(Vec<Entry>);
@@ -66,9 +67,10 @@ impl EnvFile {
         self.0.iter().filter_map(|entry| Some(entry.setting.as_ref()?.name.as_str()))
     }
 
-    /// The line of the first variable that is no setting of a node.
-    pub(crate) fn foreign_line(&self) -> Option<usize> {
-        self.0.iter().filter_map(|entry| entry.setting.as_ref()).find(|it| !it.is_ours()).map(|it| it.line)
+    /// The line of the first variable that is no setting of this kind of node.
+    pub(crate) fn foreign_line(&self, kind: Kind) -> Option<usize> {
+        let is_own = |it: &Setting| it.is_ours() || kind == Kind::Archive && it.name == ARCHIVE_OPTIONS.0;
+        self.0.iter().filter_map(|entry| entry.setting.as_ref()).find(|it| !is_own(it)).map(|it| it.line)
     }
 
     /// The comments, without their `#`.

@@ -62,13 +62,6 @@ impl Source {
         let Some(settings) = node_folder::read_settings(&files, Path::new(SETTINGS))? else {
             bail!("{} is missing: pass the folder of one node", path.display());
         };
-        // systemd would pass it on, so a folder's sender could set the switch for tests, or `LD_PRELOAD`.
-        if let Some(line) = settings.foreign_line() {
-            bail!(
-                "line {line} of {SETTINGS} sets a variable that is no zipnet setting: remove it, and if it \
-                 is your own, add it to the installed file in /etc/zipnet"
-            );
-        }
         if files.exists(REMOVED) {
             bail!("this node was removed from the deployment");
         } else if is_half_written(host, folder) {
@@ -82,6 +75,13 @@ impl Source {
         }
         let headed = || Kind::named(settings.comments().next()?.split(' ').next()?);
         let kind = kind.or_else(headed).ok_or("node.env has no heading with the node's name: pass --kind")?;
+        // systemd would pass it on, so a folder's sender could set the switch for tests, or `LD_PRELOAD`.
+        if let Some(line) = settings.foreign_line(kind) {
+            bail!(
+                "line {line} of {SETTINGS} sets a variable that is no zipnet setting: remove it, and if it \
+                 is your own, add it to the installed file in /etc/zipnet"
+            );
+        }
         let read = |value: &str| {
             Path::new(value).is_relative().then(|| named_text(&files, Path::new(value))).transpose()
         };
