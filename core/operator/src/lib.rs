@@ -32,7 +32,7 @@ pub mod writes;
 use std::collections::BTreeMap;
 
 use self::control::{approve, leave, retire, stop, transfer_leadership, wait};
-pub use self::deployment::files::report::{APPLIED, NOTHING_TO_CHANGE, ONLY_INSTALLED};
+pub use self::deployment::files::report::{APPLIED, NOTHING_TO_CHANGE};
 pub use self::deployment::files::request::check_destination;
 pub use self::deployment::rules::request::member_request;
 use self::error::Outcome;

@@ -15,9 +15,9 @@ use super::{
 use crate::deployment::files::folder::Deployment;
 use crate::deployment::files::report::APPLIED;
 use crate::deployment::rules::description::file;
-use crate::deployment::rules::plan::Step;
 use crate::deployment::rules::plan::pauses::Cause;
 use crate::deployment::rules::plan::risk::{self, Consent};
+use crate::deployment::rules::plan::{Step, order, progress};
 use crate::deployment::rules::traffic;
 use crate::error::{CliError, Context as _, Outcome, bail};
 use crate::system::Host;
@@ -248,6 +248,12 @@ impl Pass<'_> {
         {
             steps.insert(0, Step::StopAll);
         }
+        // A dead voter may leave no majority for a restart, so the operators must be told again what comes first.
+        let mut unfinished = progress::remaining(&deployment.next, &running, |_| false);
+        unfinished.retain(|step| matches!(step, Step::Update { .. } | Step::DeclareDead(_)));
+        if order::precede_restarts(&unfinished) && !order::precede_restarts(&steps) {
+            steps.splice(..0, unfinished);
+        }
         if matches!(self.command, Change::Apply(_))
             && !steps.iter().any(|step| matches!(step, Step::Count(_)))
         {
@@ -297,6 +303,9 @@ impl Pass<'_> {
         if !self.is_dry {
             // If the folder has no risk, --force can be meant only for the machine.
             let is_forced = flags.is_forced() && deployment.risks.is_empty() && !self.is_received();
+            // An interrupted command may have saved a change, and not installed it.
+            let is_news = steps.contains(&Step::Share)
+                || !self.is_received() && installs && offers::is_outdated(&deployment).await;
             if installs {
                 outcome = install::all(&deployment, &due, flags.start, is_forced)
                     .await
@@ -305,7 +314,7 @@ impl Pass<'_> {
             if outcome.is_ok() {
                 outcome = restart::all(&deployment, &mut steps, &due).await;
             }
-            if outcome.is_ok() && steps.contains(&Step::Share) {
+            if outcome.is_ok() && is_news {
                 offers::await_sending(&deployment).await;
             }
         }

@@ -5,7 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_link::connection::offer::{self, Comparison, DESCRIPTION_LEN_MAX, Names, Offer, PeerOffer};
+use zipnet_link::connection::offer::{
+    self, Comparison, DESCRIPTION_LEN_MAX, Names, Offer, PeerOffer, Revision,
+};
 use zipnet_link::control::KnownOffers;
 
 use super::select;
@@ -81,6 +83,10 @@ impl Answers {
             }
             host.sleep(POLL).await;
         }
+    }
+
+    fn all_offer(&self, revision: Revision) -> bool {
+        self.own.values().flatten().all(|offer| offer.revision == revision)
     }
 
     /// A peer's last offer and whether that is current, or why there is none.
@@ -183,10 +189,15 @@ pub(super) async fn is_any_behind(deployment: &Deployment) -> bool {
     current.any(|known| known.offer.is_some_and(|offer| own.compare_peer(offer.revision).is_behind))
 }
 
+/// Whether a running node of this folder offers another description than the saved one.
+pub(super) async fn is_outdated(deployment: &Deployment) -> bool {
+    !Answers::ask(deployment).await.all_offer(deployment.next.revision())
+}
+
 /// Waits until the running nodes have sent the saved description, so that the other operators can be told at once.
 pub(super) async fn await_sending(deployment: &Deployment) {
     let saved = deployment.next.revision();
-    let is_taken = |answers: &Answers| answers.own.values().flatten().all(|offer| offer.revision == saved);
+    let is_taken = |answers: &Answers| answers.all_offer(saved);
     if Answers::until(deployment, PATIENCE, is_taken).await.own.values().any(Option::is_some) {
         deployment.host().sleep(SENDING).await;
     }

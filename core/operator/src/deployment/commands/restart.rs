@@ -10,10 +10,9 @@ use zipnet_facts::variable::ALLOWED_SERVERS;
 use super::{install, running};
 use crate::deployment::files::folder::Deployment;
 use crate::deployment::files::install::site::Site;
-use crate::deployment::files::report::ONLY_INSTALLED;
 use crate::deployment::rules::local::NodeFolder;
 use crate::deployment::rules::node::Kind;
-use crate::deployment::rules::plan::{Effect, Step, progress};
+use crate::deployment::rules::plan::{Effect, Step, order, progress};
 use crate::error::{CliError, Context as _};
 use crate::node::Target;
 use crate::node::status::{POLL, until};
@@ -41,15 +40,13 @@ pub(super) async fn all(
     steps: &mut Vec<Step>,
     installed: &[Kind],
 ) -> Result<(), CliError> {
-    // These steps come first, and the operators must agree on them.
-    let must_wait =
-        steps.iter().any(|step| matches!(step, Step::StopAll | Step::DeclareDead(_) | Step::Approve(_)));
+    let must_wait = order::precede_restarts(steps);
     // Without a service, thousands of clients' folders need no search. An archive cannot be asked.
     let last = if install::has_service(deployment) { Kind::Client } else { Kind::Relay };
     for kind in installed.iter().filter(|kind| **kind <= last) {
         let mut worst = None;
         for folder in deployment.active(*kind) {
-            let following = follow(deployment, folder, must_wait).await?;
+            let following = follow(deployment, folder, steps).await?;
             if following == Following::Current {
                 steps.retain(|step| folder.peer.is_none_or(|peer| *step != Step::Move(peer)));
             }
@@ -75,11 +72,7 @@ pub(super) async fn all(
     Ok(())
 }
 
-async fn follow(
-    deployment: &Deployment,
-    folder: &NodeFolder,
-    must_wait: bool,
-) -> Result<Following, CliError> {
+async fn follow(deployment: &Deployment, folder: &NodeFolder, steps: &[Step]) -> Result<Following, CliError> {
     let host = deployment.host();
     let Some(site) = Site::find(&deployment.files, folder) else { return Ok(Following::Unknown) };
     let state = deployment.files.root().join(site.state);
@@ -90,16 +83,14 @@ async fn follow(
     if !install::awaits_restart(deployment, folder)? {
         return Ok(Following::Current);
     }
-    // Of two servers, neither is a majority, so only their operators can choose a time.
-    let is_too_small = folder.kind == Kind::Server && deployment.next.of_kind(Kind::Server).count() < 3;
-    if must_wait || is_too_small {
+    if !order::restarts_at_once(steps, &deployment.next, folder.kind) {
         return Ok(Following::NeedsRestart);
     }
 
     let unit = format!("zipnet-{}@{service}", folder.kind.unit());
     restart(host, folder, &unit, &Target::local(host, &state))
         .await
-        .context(format!("{ONLY_INSTALLED} {unit} has failed"))
+        .context(format!("the change is installed, but restarting {unit} has failed"))
         .advice(format!(
             "run zipnet deployment apply later, or systemctl restart {unit}, which pauses the log"
         ))?;

@@ -8,8 +8,6 @@ use crate::words::{fill, names};
 
 /// What a command prints once the operator has agreed to the change that it has shown.
 pub const APPLIED: &str = "Applied.";
-/// How the error begins if only the restart is left to do.
-pub const ONLY_INSTALLED: &str = "the change is installed, but restarting";
 /// What a command prints if the folder and its nodes are up to date.
 pub const NOTHING_TO_CHANGE: &str = "Nothing needs to change.";
 

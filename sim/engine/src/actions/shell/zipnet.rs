@@ -7,7 +7,7 @@ use zipnet_core::types::time::Time;
 use zipnet_facts::variable::MAX_ABSENT;
 use zipnet_link::config::descriptor::Descriptor;
 use zipnet_link::config::parse_peer;
-use zipnet_operator::{APPLIED, NOTHING_TO_CHANGE, ONLY_INSTALLED};
+use zipnet_operator::{APPLIED, NOTHING_TO_CHANGE};
 use zipnet_scenarios_format::command::Call;
 use zipnet_scenarios_format::words::{Aspect, DiskFate};
 
@@ -27,7 +27,6 @@ use crate::vacuity::Effect;
 const POWER_FAILURE_PERMILLE: u32 = 400;
 /// A change and its installation take about this many writes.
 const WRITES_MAX: u64 = 60;
-const OFFER_TIME: Duration = Duration::from_secs(5);
 const BOOT_TIME: Duration = Duration::from_secs(2);
 
 /// After this time without a fault, the nodes have their links and a leader again.
@@ -166,14 +165,7 @@ async fn recover<S: Site>(
 ) -> StepResult<Output> {
     run.processes().record_fault("power-failure", node);
     reboot(run, node).await?;
-    let mut output = repeat(run, node, interrupted).await?;
-    // The repeated command does not know that the restart must follow other steps. The final checks require it.
-    if output.stderr.contains(ONLY_INSTALLED) {
-        output.code = 0;
-    }
-    // Nor does it wait until its server has sent the offer.
-    service::follow(run, node)?;
-    run.wait(OFFER_TIME).await?;
+    let output = repeat(run, node, interrupted).await?;
     run.pauses.excuse_until(run.cluster.now());
     Ok(output)
 }

@@ -125,6 +125,18 @@ pub(crate) fn remaining(description: &Description) -> Vec<Step> {
         .collect()
 }
 
+/// Whether the command that installs a node of this kind also restarts it. Otherwise, the operators choose a time.
+pub(crate) fn restarts_at_once(steps: &[Step], description: &Description, kind: Kind) -> bool {
+    // Of two servers, neither is a majority.
+    let is_too_small = kind == Kind::Server && description.of_kind(Kind::Server).count() < 3;
+    !is_too_small && !precede_restarts(steps)
+}
+
+/// Whether any of these steps comes before all restarts.
+pub(crate) fn precede_restarts(steps: &[Step]) -> bool {
+    steps.iter().any(|step| matches!(step, Step::StopAll | Step::DeclareDead(_) | Step::Approve(_)))
+}
+
 fn unsigned_moves(description: &Description) -> impl Iterator<Item = Step> {
     let outdated = description
         .planned
