@@ -32,6 +32,8 @@ pub(crate) enum Cause {
     Removal,
     /// The lists differ by more clients than a server may exclude.
     Quota,
+    /// A server that starts without the removed aggregator signs no round until the others have approved the next one.
+    Approval,
     /// Fewer members may be absent than before. This outlasts the last step.
     Absences,
     /// A node restarts, joins or leaves. Rounds resume without another operator.
@@ -52,7 +54,7 @@ pub(crate) fn pauses(before: &Description, after: &Description, steps: &[Step]) 
 
     span(Cause::NewLog, true, &|step| matches!(step, Step::StopAll | Step::StartAll));
     span(Cause::Operators, turnover(&before.descriptor, &after.descriptor).is_some(), &|step| {
-        matches!(step, Step::Update { .. } | Step::DeclareDead(_) | Step::Start(..))
+        matches!(step, Step::Update { .. } | Step::DeclareDead(_) | Step::Start(..) | Step::Announce)
     });
     span(Cause::Admission, needed > present && !entering.is_subset(&before.members), &|step| {
         updates_list(step) || matches!(step, Step::Start(Kind::Client, _))
@@ -64,6 +66,8 @@ pub(crate) fn pauses(before: &Description, after: &Description, steps: &[Step]) 
         before.members != after.members && differing > refused_max(before.floor()),
         &updates_list,
     );
+    let needs_approval = steps.iter().any(|step| matches!(step, Step::Approve(_)));
+    span(Cause::Approval, needs_approval, &|step| matches!(step, Step::Share | Step::Approve(_)));
     span(Cause::Absences, needed > present + entering.len(), &|step| *step != Step::Share);
     let interruptions = steps.iter().enumerate().filter(|(_, step)| interrupts(step));
     pauses.extend(interruptions.map(|(index, _)| Pause { steps: index..=index, cause: Cause::Interruption }));
@@ -111,6 +115,10 @@ impl fmt::Display for Cause {
             Self::Quota => {
                 "Rounds pause while an aggregator lists this many members that a server lacks. Admit them on the \
                  aggregators last, and remove them there first."
+            }
+            Self::Approval => {
+                "Rounds pause if the removed aggregator is in use, and a server restarts before all have approved the next \
+                 one."
             }
             Self::Absences => "Rounds pause if as many members are absent as were allowed so far, until some return.",
             Self::Interruption => "Rounds pause briefly when a node restarts, joins or leaves, and for as long as one is down for a move.",
