@@ -41,7 +41,7 @@ pub(super) struct Process {
     pub(super) relinked_at: Time,
     /// The same for each of these peers.
     link_changes: BTreeMap<PeerId, Time>,
-    /// When its leader last changed, it last refused a message, or it got its first confirmed record as a reader.
+    /// When its leader last changed, it last refused a message, or it got its first or an undated record as a reader.
     pub(super) doubted_at: Time,
     /// When it last got a confirmed record as a reader.
     pub(super) confirmed_at: Option<Time>,
@@ -173,7 +173,8 @@ impl Process {
         let Some(fact) = seen.fact() else { return };
         self.reported_at = now;
         if let (Fact::RecordSeen { confirmed: true, .. }, Part::Reader(_)) = (fact, &self.part) {
-            if self.confirmed_at.is_none() {
+            // Of two records at once, the second has waited for the first, for a time that it does not show.
+            if self.confirmed_at.is_none_or(|at| at == now) {
                 self.doubted_at = now;
             }
             self.confirmed_at = Some(now);
