@@ -160,11 +160,15 @@ pub(super) fn check(reader: &mut Reader<'_>, scenario: &Scenario) {
 fn unsupported_setup(scenario: &Scenario) -> Option<&'static str> {
     let main = scenario.main();
     let starts = |role| (1..=main.count(role)).any(|number| main.starts(role, number));
-    let has_readers = !(main.readers.is_empty() && main.resuming.is_empty() && main.archives.is_empty());
+    let has_readers = !(main.readers.is_empty() && main.resuming.is_empty());
     let obstacles = [
         (scenario.deployments.len() > 1, "a second instance"),
         (main.gated.is_some(), "TDX guests"),
-        (has_readers, "readers or archives"),
+        (has_readers, "readers"),
+        (
+            scenario.is_founded_by_commands() && !main.archives.is_empty(),
+            "archives, unless the steps found the instance",
+        ),
         (
             scenario.operators.iter().any(|servers| *servers > 1),
             "an operator with several servers; add them in a step",

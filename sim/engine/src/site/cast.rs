@@ -418,7 +418,12 @@ impl Cast {
     ) -> BTreeMap<String, String> {
         let member = self.get(node);
         if let Some(installation) = &member.installed {
-            return installation.files.variables.clone();
+            let mut env = installation.files.variables.clone();
+            // An archive makes up an identity, which the run must know.
+            if self.is_archive(node) {
+                env.insert("ZIPNET_SECRET".to_owned(), member.secret.clone());
+            }
+            return env;
         }
         let mut env = BTreeMap::new();
         for (name, text) in &member.env {

@@ -24,6 +24,7 @@ pub(crate) fn write(
         description: it.clone(),
         local: BTreeMap::new(),
         archives: Vec::new(),
+        bots: &deployment.newcomers.bots & &it.pending,
     });
     for folder in &deployment.folders {
         if let Some(mistake) = folder.next.mistake(folder.kind).filter(|_| !folder.is_removed) {

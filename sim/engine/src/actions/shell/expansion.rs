@@ -9,7 +9,7 @@ use zipnet_scenarios_format::command::{Call, is_name};
 
 use crate::run::Run;
 use crate::site::Site;
-use crate::site::cast::{NodeId, instance_of};
+use crate::site::cast::{Cast, NodeId, instance_of};
 use crate::site::shells::Files;
 
 /// The home folder of a machine's operator.
@@ -34,7 +34,7 @@ pub(super) fn conventions(instance: &str, node: &str, role: Role) -> BTreeMap<St
         ("role", role.to_string()),
         ("node", node.to_owned()),
         ("dir", format!("{HOME}/{instance}")),
-        ("unit", unit(instance, role)),
+        ("unit", format!("zipnet-{role}@{instance}")),
         ("conf", format!("/etc/zipnet/{instance}")),
         ("USER", node.replace("client-", "user")),
         ("HOME", HOME.to_owned()),
@@ -44,8 +44,10 @@ pub(super) fn conventions(instance: &str, node: &str, role: Role) -> BTreeMap<St
     variables.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-pub(super) fn unit(instance: &str, role: Role) -> String {
-    format!("zipnet-{role}@{instance}")
+/// The package's unit for a node.
+pub(super) fn unit(cast: &Cast, node: NodeId) -> String {
+    let program = if cast.is_archive(node) { "archive" } else { cast.get(node).role.name() };
+    format!("zipnet-{program}@{}", instance_of(cast.deployment(node)))
 }
 
 fn host_name(node: &str) -> String {
@@ -63,6 +65,7 @@ impl Machine {
         let cast = site.cast();
         let mut variables =
             conventions(&instance_of(cast.deployment(node)), cast.name(node), cast.get(node).role);
+        variables.insert("unit".to_owned(), unit(cast, node));
         variables.extend(cast.all().map(|(_, member)| (id_variable(&member.name), member.peer.to_string())));
         let ended = run.cluster.observed().rounds().logs().iter().nth_back(1);
         variables.extend(ended.and_then(|log| Some((POSITION.to_owned(), log.position()?))));

@@ -34,6 +34,8 @@ pub(super) fn follow<S: Site>(run: &mut Run<'_, S>, node: NodeId) -> StepResult 
         root: site.layout().root(cast, node),
         instance: instance_of(cast.deployment(node)),
         role: cast.get(node).role,
+        unit: expansion::unit(cast, node),
+        is_archive: cast.is_archive(node),
     };
     let before = cast.installed(node);
     // A command may be in the middle of an installation, and a process does not need its files.
@@ -92,6 +94,8 @@ struct Service<'a> {
     root: PathBuf,
     instance: String,
     role: Role,
+    unit: String,
+    is_archive: bool,
 }
 
 impl Service<'_> {
@@ -109,15 +113,16 @@ impl Service<'_> {
 
     /// What the package's unit, its drop-ins and its environment file set.
     fn variables_of_unit(&self) -> Option<Variables> {
-        let conf = format!("/etc/zipnet/{}", self.instance);
+        let conf = format!("/etc/zipnet/{}{}", self.instance, if self.is_archive { ".archive" } else { "" });
         let mut variables = Variables::from([(INSTANCE.to_owned(), self.instance.clone())]);
-        variables.insert(SECRET_FILE.to_owned(), format!("{conf}.secret"));
+        if !self.is_archive {
+            variables.insert(SECRET_FILE.to_owned(), format!("{conf}.secret"));
+        }
         if self.role == Role::Server {
             variables.insert(COMMITTEE_SECRET_FILE.to_owned(), format!("{conf}.committee-secret"));
         }
 
-        let drop_ins = self
-            .path(&format!("/etc/systemd/system/{}.service.d", expansion::unit(&self.instance, self.role)));
+        let drop_ins = self.path(&format!("/etc/systemd/system/{}.service.d", self.unit));
         let mut text = String::new();
         for name in self.files.names(&drop_ins).unwrap_or_default() {
             let unit = self.files.text(&drop_ins.join(name)).ok()?;
@@ -133,8 +138,10 @@ impl Service<'_> {
             *value = self.path(value).display().to_string();
         }
         // A client without a secret has a temporary identity, which a scenario cannot follow.
-        self.files.read(Path::new(&variables[SECRET_FILE])).ok()?;
-        Some(variables)
+        variables
+            .get(SECRET_FILE)
+            .is_none_or(|path| self.files.read(Path::new(path)).is_ok())
+            .then_some(variables)
     }
 
     /// What the command line in the unit of `zipnet join` gives its client.

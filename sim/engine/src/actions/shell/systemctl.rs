@@ -10,7 +10,7 @@ use crate::actions::{planned_stops, stop};
 use crate::failure::StepResult;
 use crate::run::Run;
 use crate::site::Site;
-use crate::site::cast::{Hint, NodeId, instance_of};
+use crate::site::cast::{Hint, NodeId};
 use crate::site::shells::Output;
 use crate::vacuity::{Effect, StopKind};
 
@@ -89,7 +89,7 @@ pub(super) async fn run<S: Site>(
 fn check_unit<S: Site>(run: &Run<'_, S>, node: NodeId, request: &Request<'_>) -> Result<(), String> {
     let Some(unit) = request.unit else { return Ok(()) };
     let cast = run.cluster.cast();
-    let own = expansion::unit(&instance_of(cast.deployment(node)), cast.get(node).role);
+    let own = expansion::unit(cast, node);
     let names_member = unit.rsplit('/').next().is_some_and(|name| name.starts_with(MEMBER_UNIT));
     let is_own = match cast.installed(node) {
         Some(installation) if installation.files.is_member => names_member,

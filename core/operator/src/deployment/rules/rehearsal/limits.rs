@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use zipnet_facts::variable::{ALLOWED_SERVERS, Recommended, SEND_DELAY};
+use zipnet_facts::Variable;
+use zipnet_facts::variable::{Recommended, SEND_DELAY};
+use zipnet_link::config::descriptor::ClientSettings;
 
 use super::State;
 use super::script::Pace;
-use super::setup::{self, SEND_DELAY_MAX};
+use super::settings::{self, SEND_DELAY_MAX};
 use super::topology::Topology;
 use crate::deployment::rules::configuration::{Configuration, lists_of};
 use crate::deployment::rules::derive;
@@ -26,14 +28,10 @@ const ROUND_MAX: Duration = Duration::from_secs(600);
 /// Why a change cannot be rehearsed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Limit {
-    #[error("the change also cancels the removal of a server, and the state of that removal is unknown")]
-    CancelledRemoval,
     #[error("a rehearsal needs at least one {} before and after the change", .0.name())]
     NoNode(Kind),
     #[error("fewer operators have a server than the descriptor requires")]
     TooFewOperators,
-    #[error("{ALLOWED_SERVERS} of {0} names no server of the description")]
-    ForeignServers(String),
     #[error("a rehearsal has {least} to {most} {what}, and this one would have {count}")]
     Size { what: &'static str, count: usize, least: usize, most: usize },
     #[error("a rehearsal has a round period and deadline of at most {} seconds", ROUND_MAX.as_secs())]
@@ -52,37 +50,26 @@ pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pa
     for description in [old, new] {
         let params = description.descriptor.params;
         sizes.push(("bytes in a round", params.vector_bytes(), 1, VECTOR_BYTES_MAX));
-        if params.code().is_none() {
-            // These are the ranges of the scenario format.
-            sizes.push(("slots", params.num_slots() as usize, 1, 4096));
-            sizes.push(("bytes in a slot", params.slot_bytes(), 32, 65_536));
-            sizes.push(("bytes in a tag", params.tag_len(), 8, 31));
-        }
         for kind in [Kind::Server, Kind::Aggregator, Kind::Client] {
             if description.entries(kind).is_empty() {
                 return Err(Limit::NoNode(kind));
             }
         }
-        if description.planned.min_operators() as usize > topology.operators_of(&description.descriptor).len()
-        {
+        if description.planned.min_operators() as usize > description.planned.active().count() {
             return Err(Limit::TooFewOperators);
         }
     }
-    for state in [before, after] {
-        let lists = state.local.iter().filter_map(|(peer, node)| Some((*peer, node.peers(ALLOWED_SERVERS)?)));
-        for (peer, listed) in lists {
-            if listed.iter().all(|it| state.description.node(*it).is_none()) {
-                return Err(Limit::ForeignServers(state.description.name(peer)));
-            }
-        }
-    }
+    let counted = topology.find(old.counted()).len();
+    sizes.push(("counted members", counted, 2, NODES_MAX));
+    let is_simulated =
+        |key| topology.operators.iter().any(|it| it.key == key && (it.is_founder || it.servers.len() == 1));
     if let Some((what, count, least, most)) =
         sizes.into_iter().find(|(_, count, least, most)| count < least || count > most)
     {
         return Err(Limit::Size { what, count, least, most });
     } else if pace.period.max(pace.deadline) > ROUND_MAX {
         return Err(Limit::LongRounds);
-    } else if new.planned.active().any(|it| topology.first_server(it.operator).is_none()) {
+    } else if new.planned.active().any(|it| !is_simulated(it.operator)) {
         return Err(Limit::FirstServer);
     }
     Ok(())
@@ -90,25 +77,19 @@ pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pa
 
 pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<String> {
     let (old, new) = (&before.description, &after.description);
-    let has_moved =
-        new.nodes.iter().any(|node| old.node(node.peer).is_some_and(|it| it.address != node.address));
     let is_long = |rounds: &str| rounds.parse().is_ok_and(|rounds: u32| rounds > SEND_DELAY_MAX);
     let (mut ignored, mut has_long_delay) = (BTreeSet::new(), false);
-    for State { description, local, archives } in [before, after] {
+    for State { description, local, archives, .. } in [before, after] {
         let is_edited = archives.iter().any(|archive| is_edited_archive(description, archive));
         ignored.extend(is_edited.then(|| "the edits in an archive's folder".to_owned()));
         ignored.extend(description.descriptor.attestation.map(|_| "attestation".to_owned()));
         has_long_delay |= description.settings.get(SEND_DELAY).is_some_and(|it| is_long(it));
         for (peer, node) in local {
-            has_long_delay |= node.settings.get(SEND_DELAY).is_some_and(is_long);
-            let edits = description.kind_of(*peer).into_iter().flat_map(|kind| unsimulated(kind, node));
+            let edits =
+                description.kind_of(*peer).into_iter().flat_map(|kind| unsimulated(description, kind, node));
             ignored.extend(edits.map(str::to_owned));
-            let lists = description.kind_of(*peer).into_iter().flat_map(lists_of).map(|list| list.variable);
-            let unknown = lists.filter(|name| node.entries(name).is_none());
-            ignored.extend(unknown.map(|name| format!("a {name} that is unset or elsewhere")));
         }
     }
-    ignored.extend(has_moved.then(|| "the addresses in the nodes' settings".to_owned()));
     ignored.extend(
         (old.descriptor.universe != new.descriptor.universe).then(|| "the change of the universe".to_owned()),
     );
@@ -136,17 +117,22 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
     notes.into_iter().filter_map(|(applies, note)| applies.then_some(note)).collect()
 }
 
-/// The settings that were added to a node's folder, and that its simulated node does not get.
-fn unsimulated(kind: Kind, node: &Configuration) -> impl Iterator<Item = &'static str> {
-    kind.variables()
-        .filter(|variable| {
-            variable.policy().recommended == Recommended::Default && !is_fixed_by_descriptor(variable)
-        })
-        .map(|variable| variable.name)
-        .filter(move |name| {
-            node.settings.get(name).is_some()
-                && setup::variables(kind).all(|simulated| simulated.name != *name)
-        })
+/// The settings that were edited in a node's folder, and that its simulated node gets from the description.
+fn unsimulated(description: &Description, kind: Kind, node: &Configuration) -> Vec<&'static str> {
+    let common = derive::common(description, kind);
+    let is_added = |variable: &&Variable| {
+        variable.policy().recommended == Recommended::Default && !is_fixed_by_descriptor(variable)
+    };
+    let carried = ClientSettings::carried().filter(|variable| common.settings.get(variable.name).is_some());
+    let names = kind.variables().filter(is_added).chain(carried).map(|variable| variable.name);
+    let mut edited = Vec::from_iter(names.filter(|name| {
+        node.settings.get(name).is_some_and(|own| Some(own) != common.settings.get(name))
+            && settings::editable(kind).all(|simulated| simulated.name != *name)
+    }));
+    edited.extend(
+        lists_of(kind).map(|list| list.variable).filter(|name| node.peers(name) != common.peers(name)),
+    );
+    edited
 }
 
 /// A simulated archive has only what the description gives it.

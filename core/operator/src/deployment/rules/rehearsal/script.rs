@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::toml::{quoted, span, verb};
+use super::toml::{literal, quoted, span, verb};
 use crate::deployment::rules::plan::pauses::{Cause, Pause};
 
 pub(super) struct Script {
@@ -28,7 +28,20 @@ pub(super) struct Task {
     pub(super) id: String,
     pub(super) say: String,
     pub(super) actions: Vec<String>,
+    /// The command lines that follow the actions.
+    pub(super) lines: Vec<String>,
     pub(super) until: Vec<String>,
+}
+
+impl Task {
+    /// Lets time pass at its end.
+    fn linger(&mut self, time: Duration) {
+        if self.lines.is_empty() {
+            self.actions.push(verb("wait", &format!("for = {}", span(time))));
+        } else {
+            self.lines.push(format!("server-1$ sleep {}", time.as_secs()));
+        }
+    }
 }
 
 impl Pace {
@@ -46,13 +59,14 @@ impl Script {
     /// Writes the tasks of one plan, which has announced these pauses.
     pub(super) fn extend(&mut self, tasks: Vec<Task>, pauses: &[Pause]) {
         let order = Vec::from_iter(tasks.iter().map(|task| task.planned));
+        let longest_pause = self.pace.patience() * u32::try_from(tasks.len()).unwrap_or(u32::MAX);
         for (index, mut task) in tasks.into_iter().enumerate() {
             let (done, open) = order.split_at(index + 1);
             task.id = format!("{}-{}", self.ids.len(), task.id);
-            if pauses.iter().any(|pause| is_in_force(pause, done, open)) {
+            let may_pause = pauses.iter().any(|pause| is_in_force(pause, done, open));
+            if may_pause {
                 task.say += " Rounds may pause.";
-                task.actions
-                    .push(verb("wait", &format!("for = {}", span(self.pace.deadline + self.pace.period))));
+                task.linger(self.pace.deadline + self.pace.period);
                 self.paused.push(task.id.clone());
             } else {
                 // Two rounds may have begun before every node has learned of the step.
@@ -61,21 +75,23 @@ impl Script {
                     &format!("count = 3, within = {}", span(self.pace.patience())),
                 ));
             }
-            self.write(task);
+            self.write(task, may_pause.then_some(longest_pause));
         }
     }
 
-    fn write(&mut self, Task { planned, id, say, actions, until }: Task) {
+    fn write(&mut self, Task { id, say, actions, lines, until, .. }: Task, max_pause: Option<Duration>) {
         let gap = if self.ids.is_empty() { "" } else { "\n" };
         self.text += &format!("{gap}[[step]]\nid = \"{id}\"\nsay = {}\n", quoted(&say));
-        // The simulator models only part of a deployment, and may already have a value that the change sets.
-        if planned.is_some() {
-            self.text += "may_do_nothing = true\n";
-        }
-        for (key, verbs) in [("do", actions), ("until", until)] {
-            if !verbs.is_empty() {
-                self.text += &format!("{key} = [\n  {},\n]\n", verbs.join(",\n  "));
-            }
+        let verbs =
+            |verbs: &[String]| (!verbs.is_empty()).then(|| format!("[\n  {},\n]", verbs.join(",\n  ")));
+        let run = (!lines.is_empty()).then(|| literal(&(lines.join("\n") + "\n")));
+        for (key, value) in [
+            ("max_pause", max_pause.map(span)),
+            ("do", verbs(&actions)),
+            ("run", run),
+            ("until", verbs(&until)),
+        ] {
+            self.text.extend(value.map(|value| format!("{key} = {value}\n")));
         }
         self.ids.push(id);
     }

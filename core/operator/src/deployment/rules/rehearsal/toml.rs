@@ -31,6 +31,11 @@ pub(super) fn quoted(text: &str) -> String {
     TomlStringBuilder::new(text).as_basic().to_toml_value()
 }
 
+/// Command lines, which have no three quotes in a row.
+pub(super) fn literal(text: &str) -> String {
+    format!("'''\n{text}'''")
+}
+
 /// A string that keeps its line breaks.
 pub(super) fn paragraphs(text: &str) -> String {
     TomlStringBuilder::new(text).as_ml_basic().to_toml_value()

@@ -1,12 +1,11 @@
-//! The simulated nodes. A scenario numbers them by role, and each operator's servers must be consecutive.
+//! The simulated nodes, which a scenario numbers by role, and their operators.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use zipnet_core::types::id::PeerId;
-use zipnet_link::config::descriptor::Descriptor;
 
-use super::{State, setup};
+use super::{State, settings};
 use crate::deployment::rules::derive;
 use crate::deployment::rules::description::Description;
 use crate::deployment::rules::node::Kind;
@@ -16,8 +15,8 @@ use crate::deployment::rules::plan::Step;
 pub(super) const BYSTANDERS_MAX: u32 = 20;
 /// How many of them are absent, if the other absent members can be left out.
 const ABSENT_MAX: u32 = 4;
-/// The default of `ZIPNET_FIRST_VOTERS`.
-const FIRST_VOTERS_DEFAULT: usize = 3;
+/// `zipnet deployment create` needs so many servers.
+const FOUNDERS_MIN: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Topology {
@@ -25,10 +24,10 @@ pub(super) struct Topology {
     pub(super) nodes: Vec<Simulated>,
     /// The first position of each peer in `nodes`.
     positions: BTreeMap<PeerId, usize>,
-    /// The operators that have servers at the beginning, with those servers.
-    pub(super) operators: Vec<(PeerId, Vec<PeerId>)>,
-    /// The operators that the change adds, with their only server.
-    entering: Vec<(PeerId, Vec<PeerId>)>,
+    /// The operators that have servers, and then those that the change adds.
+    pub(super) operators: Vec<Operator>,
+    /// The servers that only make up the number at the founding, and then leave.
+    extra: Vec<PeerId>,
     /// How many members there are at the beginning.
     pub(super) listed: u32,
     /// How many of them are left out.
@@ -37,26 +36,39 @@ pub(super) struct Topology {
     pub(super) omitted_absent: u32,
 }
 
+pub(super) struct Operator {
+    pub(super) key: PeerId,
+    /// What its files are called.
+    pub(super) name: String,
+    /// Those of its first simulated statement.
+    pub(super) servers: Vec<PeerId>,
+    pub(super) is_founder: bool,
+}
+
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Simulated {
     pub(super) kind: Kind,
-    number: usize,
+    pub(super) number: usize,
     /// An archive has none.
     pub(super) peer: Option<PeerId>,
     /// A node's name, or an archive's URL. It is empty for a member.
     pub(super) label: String,
     /// Whether it gets its updates after the other nodes.
     pub(super) is_late: bool,
+    /// Whether it runs `zipnet join`, as a member does whose folder is not here.
+    pub(super) joins: bool,
 }
 
 impl Topology {
     pub(super) fn new(before: &State, after: &State, steps: &[Step]) -> Self {
         let (old, new) = (&before.description, &after.description);
-        let mut this = Self { operators: operators(old), listed: old.listed(), ..Self::default() };
+        let mut this =
+            Self { operators: operators(old, new, steps), listed: old.listed(), ..Self::default() };
+        this.add_extra_servers();
         for kind in [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client] {
             let initial = match kind {
-                Kind::Server => this.operators.iter().flat_map(|(_, servers)| servers.clone()).collect(),
-                Kind::Client => [this.bystanders(before, new, steps), old.beyond(new, kind)].concat(),
+                Kind::Server => this.founding_servers().into_iter().chain(old.pins()).collect(),
+                Kind::Client => [this.bystanders(before, new), old.beyond(new, kind)].concat(),
                 _ => old.of_kind(kind).map(|node| node.peer).collect(),
             };
             for peer in initial.into_iter().chain(new.beyond(old, kind)) {
@@ -68,33 +80,52 @@ impl Topology {
         for url in old.iter().chain(new.iter().filter(|url| !old.contains(url))) {
             this.push(Kind::Archive, None, url.clone());
         }
-        for statement in after.description.planned.statements() {
-            let (key, servers) = (statement.operator, &statement.declares.servers);
-            if before.description.planned.get(&key).is_none() && servers.len() == 1 {
-                this.entering.push((key, servers.iter().copied().collect()));
-            }
-        }
+
         let late = late_nodes(before, &after.description);
-        this.nodes
-            .iter_mut()
-            .for_each(|node| node.is_late = node.peer.is_some_and(|peer| late.contains(&peer)));
+        for node in &mut this.nodes {
+            let Some(peer) = node.peer else { continue };
+            node.is_late = late.contains(&peer);
+            node.joins =
+                node.kind == Kind::Client && [before, after].iter().all(|it| !it.local.contains_key(&peer));
+        }
         this
     }
 
-    /// Chooses among the members that stay, and prefers one that is rotated, and then those with edited settings.
-    /// No pending member is left out.
-    fn bystanders(&mut self, before: &State, after: &Description, steps: &[Step]) -> Vec<PeerId> {
+    fn add_extra_servers(&mut self) {
+        let missing = FOUNDERS_MIN.saturating_sub(self.founding_servers().len());
+        self.extra = (0..).take(missing).map(|byte| PeerId([byte; 32])).collect();
+        if let Some(first) = self.operators.first_mut() {
+            first.servers.extend(&self.extra);
+        }
+    }
+
+    fn founding_servers(&self) -> Vec<PeerId> {
+        let founders = self.operators.iter().filter(|operator| operator.is_founder);
+        founders.flat_map(|operator| operator.servers.clone()).collect()
+    }
+
+    /// The nodes that the copy of this description begins with.
+    pub(super) fn founders(&self, description: &Description) -> Vec<&Simulated> {
+        let others = self.select(|node| node.kind != Kind::Server && node.is_in(description));
+        [self.find(self.founding_servers()), others].concat()
+    }
+
+    pub(super) fn is_extra(&self, server: PeerId) -> bool {
+        self.extra.contains(&server)
+    }
+
+    /// Chooses among the members that stay, and prefers those with edited settings. No pending member is left out.
+    fn bystanders(&mut self, before: &State, after: &Description) -> Vec<PeerId> {
         let common = derive::common(&before.description, Kind::Client);
         let (old, counted) = (&before.description, before.description.counted());
         let (mut staying, pending): (Vec<_>, Vec<_>) =
             (&old.members & &after.members).into_iter().partition(|peer| counted.contains(peer));
         staying.sort_by_cached_key(|peer| {
-            let mut names = setup::variables(Kind::Client).map(|variable| variable.name);
-            let is_plain = before
+            let mut names = settings::editable(Kind::Client).map(|variable| variable.name);
+            before
                 .local
                 .get(peer)
-                .is_none_or(|own| names.all(|it| own.settings.get(it) == common.settings.get(it)));
-            (!steps.contains(&Step::Remove(*peer)), is_plain)
+                .is_none_or(|own| names.all(|it| own.settings.get(it) == common.settings.get(it)))
         });
         let [candidates, counted] =
             [staying.len(), counted.len()].map(|count| u32::try_from(count).unwrap_or(u32::MAX));
@@ -108,10 +139,10 @@ impl Topology {
     fn push(&mut self, kind: Kind, peer: Option<PeerId>, label: String) {
         let previous = self.nodes.last().filter(|node| node.kind.role() == kind.role());
         let number = previous.map_or(1, |node| node.number + 1);
-        if let Some(peer) = peer {
-            self.positions.entry(peer).or_insert(self.nodes.len());
+        let position = peer.map(|peer| *self.positions.entry(peer).or_insert(self.nodes.len()));
+        if position.is_none_or(|position| position == self.nodes.len()) {
+            self.nodes.push(Simulated { kind, number, peer, label, is_late: false, joins: false });
         }
-        self.nodes.push(Simulated { kind, number, peer, label, is_late: false });
     }
 
     pub(super) fn select(&self, is_wanted: impl Fn(&Simulated) -> bool) -> Vec<&Simulated> {
@@ -124,29 +155,16 @@ impl Topology {
         positions.map(|position| &self.nodes[*position]).collect()
     }
 
-    /// The server by which steps name an operator.
-    pub(super) fn first_server(&self, operator: PeerId) -> Option<&Simulated> {
-        let (_, servers) = self.operators.iter().chain(&self.entering).find(|(key, _)| *key == operator)?;
-        self.find(servers.first().copied()).pop()
-    }
-
-    /// The first servers of a descriptor's operators.
-    pub(super) fn operators_of(&self, descriptor: &Descriptor) -> BTreeSet<&Simulated> {
-        descriptor
-            .operators
-            .statements()
-            .filter_map(|statement| self.first_server(statement.operator))
-            .collect()
-    }
-
-    /// A committee that has shrunk below the default must still begin its simulated log.
-    pub(super) fn first_voters(&self) -> usize {
-        FIRST_VOTERS_DEFAULT.min(self.operators.iter().map(|(_, servers)| servers.len()).sum())
+    /// Where an operator runs its commands: on a server that stays in this description, if it has one.
+    pub(super) fn machine_of(&self, operator: &Operator, description: &Description) -> &Simulated {
+        let servers = self.find(operator.servers.iter().copied());
+        let stays = |server: &&&Simulated| server.peer.is_some_and(|peer| description.pins().contains(&peer));
+        servers.iter().find(stays).unwrap_or(&servers[0])
     }
 
     /// A line for each node that has another name in the scenario.
     pub(super) fn renamed(&self) -> Vec<String> {
-        let renamed = self.select(|node| node.kind != Kind::Client && node.label != node.to_string());
+        let renamed = self.select(|node| !node.label.is_empty() && node.label != node.to_string());
         // A URL may contain a password.
         let line = |node: &Simulated| {
             format!("the simulated {node} stands for {}", node.peer.map_or("an archive", |_| &node.label))
@@ -155,18 +173,46 @@ impl Topology {
     }
 }
 
-/// A server of unknown ownership begins with the first operator, whose next statement drops it.
-fn operators(description: &Description) -> Vec<(PeerId, Vec<PeerId>)> {
-    let mut operators = Vec::<(PeerId, Vec<PeerId>)>::new();
-    let first = description.planned.active().next().map(|statement| statement.operator);
-    for server in description.of_kind(Kind::Server) {
-        let operator = server.operator.or(first).unwrap_or_default();
-        match operators.iter_mut().find(|(key, _)| *key == operator) {
-            Some((_, servers)) => servers.push(server.peer),
-            None => operators.push((operator, vec![server.peer])),
-        }
+/// An unpublished statement counts as published, unless this change publishes or cancels it.
+fn operators(before: &Description, after: &Description, steps: &[Step]) -> Vec<Operator> {
+    let mut all = Vec::new();
+    for statement in before.planned.active() {
+        let key = statement.operator;
+        let published = before.descriptor.operators.servers_of(&key);
+        let is_cancelled = after.planned.servers_of(&key) == published;
+        let is_open = steps.contains(&Step::Publish(key))
+            || after.descriptor.operators.get(&key) != before.descriptor.operators.get(&key);
+        let is_listed = published.iter().all(|server| before.node(*server).is_some());
+        let keeps_published = !published.is_empty() && (is_cancelled || is_open && is_listed);
+        let mut servers = if keeps_published { published } else { statement.declares.servers.clone() };
+
+        // A replaced server that this change removes still runs.
+        let removed = before.beyond(after, Kind::Server).into_iter().filter_map(|server| before.node(server));
+        let replaced =
+            removed.filter(|node| node.operator == Some(key) && !before.pins().contains(&node.peer));
+        servers.extend(replaced.map(|node| node.peer));
+        all.push((key, servers, true));
     }
-    operators
+    let entering =
+        after.planned.active().filter(|statement| before.planned.get(&statement.operator).is_none());
+    all.extend(entering.map(|statement| (statement.operator, statement.declares.servers.clone(), false)));
+
+    // The simulated servers get the order of the description.
+    let place =
+        |server: &PeerId| before.nodes.iter().position(|node| node.peer == *server).unwrap_or(usize::MAX);
+    all.sort_by_key(|(_, servers, _)| servers.iter().map(place).min());
+    let operator = |((key, servers, is_founder), number): ((_, BTreeSet<_>, _), usize)| {
+        let mut servers = Vec::from_iter(servers);
+        servers.sort_by_key(place);
+        Operator { key, name: format!("operator{number}"), servers, is_founder }
+    };
+    all.into_iter().zip(1..).map(operator).collect()
+}
+
+impl Operator {
+    pub(super) fn key_flag(&self) -> String {
+        format!(" --key {}.key", self.name)
+    }
 }
 
 /// The nodes of an operator whose server stays, preferably one without a folder here. A sole operator is late with one server.
@@ -183,6 +229,30 @@ fn late_nodes(before: &State, after: &Description) -> Vec<PeerId> {
 }
 
 impl Simulated {
+    /// The variable with its peer id.
+    pub(super) fn id(&self) -> String {
+        format!("${}{}", self.kind.role(), self.number)
+    }
+
+    /// Its id and its address, as in a list of peers.
+    pub(super) fn entry(&self) -> String {
+        format!("{}@{self}.example:443", self.id())
+    }
+
+    /// An archive's simulated URL.
+    pub(super) fn url(&self) -> String {
+        format!("https://{self}.example/")
+    }
+
+    /// The file of its request. A member's name must not look like a node's.
+    pub(super) fn request(&self) -> String {
+        if self.kind == Kind::Client {
+            format!("user{}.request", self.number)
+        } else {
+            format!("{self}.request")
+        }
+    }
+
     pub(super) fn is_in(&self, description: &Description) -> bool {
         match self.peer {
             Some(peer) => description.kind_of(peer) == Some(self.kind),
