@@ -34,6 +34,8 @@ use std::collections::BTreeMap;
 use self::control::{approve, leave, retire, stop, transfer_leadership, wait};
 pub use self::deployment::files::report::{APPLIED, NOTHING_TO_CHANGE};
 pub use self::deployment::files::request::check_destination;
+pub use self::deployment::rules::draft::{Draft, NodeFiles};
+pub use self::deployment::rules::node::{Kind, Node};
 pub use self::deployment::rules::request::member_request;
 use self::error::Outcome;
 use self::system::Host;

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::PeerId;
 use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    BOOTSTRAP, FOUNDER, HISTORY_DAYS, Holds, INSTANCE, KEY_LIFETIME, MIN_PARTICIPANTS, Policy, RELAY_OF,
-    RELAYS, Reload, Scope, TEST_SWITCH,
+    BOOTSTRAP, FOUNDER, Holds, INSTANCE, Policy, RELAY_OF, RELAYS, Reload, Scope, TEST_SWITCH,
 };
 use zipnet_properties::Subject;
 use zipnet_scenarios_format::Scenario;
@@ -24,6 +23,7 @@ use zipnet_sim_world::util::identity_of;
 use super::effective::Effective;
 use crate::site::images::Images;
 
+mod drafting;
 mod hardening;
 mod installed;
 mod names;
@@ -462,20 +462,7 @@ impl Cast {
         if !self.is_recommended() {
             env.insert(TEST_SWITCH.to_owned(), true.to_string());
         }
-        let is_recommended_relay = self.is_recommended() && self.is_relay(node) && !unset(&env, RELAY_OF);
-        if is_recommended_relay {
-            env.remove(HISTORY_DAYS);
-        }
-        if self.is_recommended() && self.is_archive(node) {
-            // It has only its descriptor. In a guest, it also has the floor that the clients' image measures.
-            env.remove(KEY_LIFETIME);
-            if !self.images.is_guest(node) {
-                env.remove(MIN_PARTICIPANTS);
-            }
-        }
         match hint {
-            // The descriptor has the addresses.
-            Hint::Default if self.is_hardened() && member.role == Role::Client || is_recommended_relay => {}
             Hint::Default if unset(&env, "ZIPNET_BOOTSTRAP") => {
                 if self.is_founder(node) {
                     env.entry(FOUNDER.to_owned()).or_insert_with(|| true.to_string());
@@ -511,7 +498,7 @@ impl Cast {
         if starter == Some(node) && !self.is_founder(node) {
             return Vec::new();
         }
-        self.recommended_bootstrap(node).unwrap_or_else(|| starter.into_iter().collect())
+        self.derived_bootstrap(node).unwrap_or_else(|| starter.into_iter().collect())
     }
 
     /// Whether a server starts the log as the first one of a created deployment does, once the others are linked.

@@ -15,11 +15,12 @@ use zipnet_flags::table::{Table, Values};
 
 use super::arguments::given_settings;
 use crate::deployment::rules::description::Description;
+use crate::deployment::rules::draft::Draft;
 use crate::deployment::rules::node::{Kind, Node};
 use crate::deployment::rules::settings::SHARED;
 use crate::deployment::rules::traffic::{Group, Rounds, period, requirements};
 use crate::descriptor::settings::with_defaults;
-use crate::descriptor::{client_settings, summary};
+use crate::descriptor::summary;
 use crate::error::{CliError, bail};
 use crate::parameters::{self, DeploymentDefaults};
 use crate::system::Host;
@@ -131,17 +132,7 @@ pub(crate) fn describe(
 
     let mut descriptor = with_defaults(statements, params, arguments.min_operators.map(u32::from), floor)?;
     descriptor.is_private = !arguments.public;
-    client_settings::add_missing(&mut descriptor);
-    let mut description = Description { settings, ..Description::new(descriptor) };
-    for node in nodes {
-        match node.kind {
-            Kind::Archive => description.descriptor.archives.extend(node.address),
-            _ => description.include(node)?,
-        }
-    }
-    description.descriptor.check_audience()?;
-    description.confirm_audience();
-    description.follow_statements()?;
+    let mut description = Draft { descriptor, settings, nodes }.describe()?;
     meter(host, &mut description, arguments, environment)?;
     description.publish_period()?;
     Ok(description)

@@ -11,13 +11,18 @@ use zipnet_link::connection::transport::Address;
 /// The variable with the flags that an archive's systemd unit passes, and its first value.
 pub(crate) const ARCHIVE_OPTIONS: (&str, &str) = ("OPTIONS", "--metrics=127.0.0.1:9110");
 
+/// What a description lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// A server of the committee.
     Server,
     /// The aggregator or a standby.
     Aggregator,
+    /// A relay of the aggregators.
     Relay,
+    /// A member or a bot.
     Client,
+    /// A store of the records, which has a URL and no key.
     Archive,
     /// A key that may read a private instance. It has no folder.
     Reader,
@@ -70,7 +75,7 @@ impl Kind {
 
 /// A server, an aggregator, a relay or a reader.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Node {
+pub struct Node {
     /// Only a label, which its folder need not have.
     pub(crate) name: String,
     pub(crate) kind: Kind,
@@ -84,7 +89,9 @@ pub(crate) struct Node {
 
 impl Node {
     /// A node that is named after its peer id.
-    pub(crate) fn new(kind: Kind, peer: PeerId, address: Option<String>) -> Self {
+    /// One without a name of its own, or an operator.
+    #[must_use]
+    pub fn new(kind: Kind, peer: PeerId, address: Option<String>) -> Self {
         let name = format!("{}-id-{}", kind.name(), peer.short());
         Self { name, kind, peer, address, operator: None, replaces: None }
     }

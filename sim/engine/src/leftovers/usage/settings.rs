@@ -12,6 +12,7 @@ use zipnet_scenarios_format::words::Leftover::{DifferingBinaries, DifferingSetti
 use super::input::{Input, Peers};
 use crate::leftovers::note::grouped;
 use crate::leftovers::survey::Survey;
+use crate::site::DESCRIBED;
 use crate::site::cast::{Cast, NodeId};
 use crate::site::effective::Effective;
 
@@ -40,7 +41,9 @@ fn variable(cast: &Cast, node: NodeId, variable: &Variable) -> Option<Input> {
     // `NEW_LOG` is one server's own, but only for one start.
     let is_shared = policy.scope.is_shared() || name == NEW_LOG;
     let is_read = variable.roles.contains(&role) && !(policy.is_for_publishing && cast.reads(node));
-    if !is_shared || !is_read || variable.holds == Holds::Peers {
+    // An archive's folder leaves these to its descriptor.
+    let is_described = cast.is_hardened() && cast.is_archive(node) && DESCRIBED.contains(&name);
+    if !is_shared || !is_read || is_described || variable.holds == Holds::Peers {
         return None;
     }
 

@@ -1,5 +1,5 @@
-//! Generates the settings of the nodes in a hardened or recommended scenario: a descriptor, floors, named
-//! aggregators and allow-lists. It extends [`Cast`], the table of a scenario's nodes, and signs the operators' statements.
+//! What the verbs change in a hardened or recommended scenario: the descriptors, the allow-lists and the operators'
+//! statements. The first ones come from `drafting`.
 //!
 //! Each server that an instance starts with has its own operator, unless `operators` says otherwise. Until a step
 //! replaces it, a node has the original descriptor, and so has later statements only from its disk or its peers.
@@ -13,24 +13,21 @@ use zipnet_core::layout::params::RoundParams;
 use zipnet_core::signatures::descriptor::{Declaration, Operators, Statement};
 use zipnet_core::signatures::history::{History, Term};
 use zipnet_core::types::id::{Digest, LogId, PeerId, Round};
-use zipnet_core::types::instance::Instance;
-use zipnet_facts::Variable;
 use zipnet_facts::variable::{
-    AGGREGATOR, ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, Policy,
-    SERVERS, UNIVERSE,
+    ALLOWED_CLIENTS, ALLOWED_SERVERS, BOOTSTRAP, DESCRIPTOR, INSTANCE, MAX_ABSENT, MIN_PARTICIPANTS, UNIVERSE,
 };
 use zipnet_link::config::ClientList;
 use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_operator::descriptor::settings::with_defaults;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::node::Role;
 use zipnet_scenarios_format::scenario::Floors;
 use zipnet_sim_world::util::identity_of;
 
-use super::{Cast, Member, NodeId, instance_of, peer_of};
-use crate::site::Refusal;
+use super::drafting::FLOOR;
+use super::{Cast, NodeId, instance_of, peer_of};
+use crate::site::{Refusal, round_params};
 
-/// The participant floor, unless the scenario sets one on its servers.
-const FLOOR: u32 = 2;
 /// The number of the fresh secret that is the readers' key. No node gets so many.
 const READER_KEY: u32 = u32::MAX;
 /// How many later identities of each aggregator the others list.
@@ -55,24 +52,20 @@ pub(super) struct Hardening {
     terms: LiteMap<NodeId, BTreeMap<u64, Term>>,
     /// The last record of each ended log, which later statements name.
     ended_logs: BTreeMap<LogId, (Round, Digest)>,
-    /// The identities that the allow-lists start with, each with its node. A second one is a spare for the node's next
-    /// `identity = "fresh"`.
-    prepared: Vec<(NodeId, PeerId)>,
-    /// Whether lists, bootstrap peers and the descriptor are those of the recommended configuration.
-    /// `sim/tests/recommended.rs` compares them with what `zipnet deployment create` writes.
+    /// By deployment: the descriptor that it was created with.
+    descriptors: Vec<Descriptor>,
+    /// The bootstrap peers of each node that has any.
+    bootstrap: LiteMap<NodeId, Vec<NodeId>>,
+    /// Whether the nodes have all settings of a created deployment, and not only its lists.
     is_recommended: bool,
     /// Whether descriptors require all operators by default, and not a majority.
     is_as_created: bool,
     /// Whether they are public and leave the round period to the servers, as in release 0.1.4.
     is_of_old_release: bool,
-    /// The client allow-lists that steps have replaced, by the node that has the file.
-    lists: LiteMap<NodeId, BTreeSet<PeerId>>,
+    /// The client allow-lists, by the node that has the file.
+    lists: LiteMap<NodeId, ClientList>,
     /// The same for the server allow-lists.
     server_lists: LiteMap<NodeId, BTreeSet<PeerId>>,
-    /// The clients in `lists` that are pending.
-    pending: LiteMap<NodeId, BTreeSet<PeerId>>,
-    /// Those of them that are accepted.
-    accepted: LiteMap<NodeId, BTreeSet<PeerId>>,
     /// Whether the allow-lists have no spare identities.
     exact_lists: bool,
     /// The aggregators in an operator's later statements, if they are not the founders.
@@ -121,43 +114,97 @@ impl Cast {
             if founds && member.role != Role::Client && !self.is_relay(node) {
                 hardening.founders.insert(node, member.peer);
             }
-            let counts_absent =
-                deployment.env_of(Role::Server).get(MAX_ABSENT).is_some_and(|it| !it.is_empty());
-            if hardening.is_recommended {
-                let is_listed = match member.role {
-                    Role::Client => scenario.lists_client(deployment, member.number),
-                    Role::Server | Role::Aggregator => founds,
-                };
-                hardening.prepared.extend(is_listed.then_some((node, member.peer)));
-            } else if scenario.exact_lists || member.role == Role::Client && counts_absent {
-                // A spare identity would count as an absent client.
-                let is_member = self.starts(node) && !self.reads(node);
-                hardening.prepared.extend(is_member.then_some((node, member.peer)));
-            } else if !self.reads(node) {
-                let spare = peer_of(&self.fresh_secret(node, 1));
-                hardening.prepared.extend([(node, member.peer), (node, spare)]);
-            }
-        }
-        for node in 0..self.len() {
-            let aggregators =
-                self.of_role(self.get(node).home, Role::Aggregator).filter(|it| !self.is_relay(*it));
-            let named = aggregators
-                .filter(|other| !hardening.is_recommended || hardening.founders.contains_key(other));
-            let aggregators = Vec::from_iter(named.map(|it| self.name(it))).join(",");
-            let (reads, member) = (self.reads(node), self.get_mut(node));
-            if reads && hardening.is_recommended {
-                member.env.retain(|name, _| !Policy::of(name).is_for_publishing);
-            }
-            match member.role {
-                Role::Server => {
-                    member.env.entry(AGGREGATOR).or_insert(aggregators);
-                    member.env.entry(MIN_PARTICIPANTS).or_insert_with(|| FLOOR.to_string());
-                }
-                Role::Client => drop(member.env.remove(SERVERS)),
-                Role::Aggregator => {}
-            }
         }
         self.hardening = Some(hardening);
+
+        for home in 0..self.deployments.len() {
+            self.create_deployment(scenario, home);
+        }
+        if scenario.recommended.is_none() {
+            self.widen_lists(scenario);
+        }
+    }
+
+    fn create_deployment(&mut self, scenario: &Scenario, home: usize) {
+        let is_own = |node: &NodeId| self.get(*node).home == home;
+        let listed =
+            Vec::from_iter((0..self.len()).filter(is_own).filter(|node| self.is_listed(scenario, *node)));
+        let (mut descriptor, all_files) = self.draft(home, self.drafted_descriptor(home), &listed);
+        if scenario.recommended.is_none() {
+            descriptor.client_settings = ClientSettings::default();
+        }
+        self.hardening_mut().descriptors.push(descriptor);
+
+        for (node, files) in all_files {
+            self.take_variables(scenario, node, &files);
+            let bootstrap = self.listed_by(&files, BOOTSTRAP);
+            let hardening = self.hardening_mut();
+            hardening.bootstrap.extend((!bootstrap.is_empty()).then_some((node, bootstrap)));
+            hardening.lists.extend(files.clients.map(|list| (node, list)));
+            hardening.server_lists.extend(files.servers.map(|list| (node, list)));
+        }
+    }
+
+    /// Whether a node is in the first description. That of `[hardened]` has no archives, and may have nodes that are down.
+    fn is_listed(&self, scenario: &Scenario, node: NodeId) -> bool {
+        let member = self.get(node);
+        if scenario.recommended.is_none() {
+            let is_present =
+                self.starts(node) || member.role == Role::Aggregator || self.has_spare(scenario, node);
+            return is_present && !self.reads(node);
+        }
+        match member.role {
+            Role::Client => {
+                self.is_archive(node) || scenario.lists_client(self.deployment(node), member.number)
+            }
+            role => {
+                self.is_relay(node) || self.founders(member.home, role).any(|(founder, _)| founder == node)
+            }
+        }
+    }
+
+    /// Whether the lists of `[hardened]` also have the identity of a node's next `identity = "fresh"`.
+    fn has_spare(&self, scenario: &Scenario, node: NodeId) -> bool {
+        // It would count as an absent client.
+        let counts_absent =
+            || self.deployment(node).env_of(Role::Server).get(MAX_ABSENT).is_some_and(|it| !it.is_empty());
+        !(scenario.exact_lists || self.reads(node) || self.get(node).role == Role::Client && counts_absent())
+    }
+
+    /// The instances of `[hardened]` share their lists, which have the spare identities.
+    fn widen_lists(&mut self, scenario: &Scenario) {
+        let spares = |role| {
+            let nodes =
+                self.all().filter(|(node, member)| member.role == role && self.has_spare(scenario, *node));
+            BTreeSet::from_iter(nodes.map(|(node, _)| peer_of(&self.fresh_secret(node, 1))))
+        };
+        let (mut servers, mut clients) = (spares(Role::Server), spares(Role::Client));
+
+        let Hardening { lists, server_lists, .. } = self.hardening_mut();
+        servers.extend(server_lists.values().flatten());
+        clients.extend(lists.values().flat_map(|list| &list.counted));
+        server_lists.iter_mut().for_each(|(_, list)| list.clone_from(&servers));
+        lists.iter_mut().for_each(|(_, list)| list.counted.clone_from(&clients));
+    }
+
+    /// What the scenario says of a deployment's descriptor.
+    fn drafted_descriptor(&self, home: usize) -> Descriptor {
+        let original = Revision::default();
+        let [min_operators, _, min_participants] = self.floors_in(home, &original);
+        let statements = self.statements_in(home, &original, &|_| "unknown.invalid:443".to_owned());
+        let deployment = &self.deployments[home];
+        let mut descriptor =
+            with_defaults(statements, round_params(deployment), Some(min_operators), min_participants)
+                .expect("each operator signed once");
+        descriptor.is_private = self.is_private(home);
+        if let Some(universe) = deployment.env_of(Role::Server).get(UNIVERSE) {
+            universe.clone_into(&mut descriptor.universe);
+        }
+        descriptor
+    }
+
+    const fn hardening_mut(&mut self) -> &mut Hardening {
+        self.hardening.as_mut().expect("only a hardened scenario has operators and lists")
     }
 
     /// Whether the scenario has `[hardened]`.
@@ -178,29 +225,26 @@ impl Cast {
     pub fn keep_old_descriptors(&mut self) {
         if let Some(hardening) = &mut self.hardening {
             hardening.is_of_old_release = true;
+            hardening.lists.iter_mut().for_each(|(_, list)| list.readers.clear());
+            for descriptor in &mut hardening.descriptors {
+                descriptor.is_private = false;
+                descriptor.client_settings.omit_round_period();
+            }
         }
     }
 
-    /// The other servers that a node's instance was founded with. `None` outside the recommended configuration.
-    pub(super) fn recommended_bootstrap(&self, node: NodeId) -> Option<Vec<NodeId>> {
-        let servers = self.founders(self.get(node).home, Role::Server).map(|(server, _)| server);
-        self.is_recommended().then(|| servers.filter(|server| *server != node).collect())
-    }
-
-    /// The peers of a role on a node's first allow-list. Instances share their lists, unless they are recommended ones.
-    fn first_list(&self, node: NodeId, role: Role) -> BTreeSet<PeerId> {
-        let is_listed = |other: &Member| {
-            other.role == role && (!self.is_recommended() || other.home == self.get(node).home)
-        };
-        let prepared = self.hardening.iter().flat_map(|hardening| &hardening.prepared);
-        prepared.filter(|(other, _)| is_listed(self.get(*other))).map(|(_, peer)| *peer).collect()
+    /// The bootstrap peers in a node's files. `None` for a server, aggregator or relay of `[hardened]`, which has those of an
+    /// open instance.
+    pub(super) fn derived_bootstrap(&self, node: NodeId) -> Option<Vec<NodeId>> {
+        let hardening = self.hardening.as_ref()?;
+        let applies = hardening.is_recommended || self.get(node).role == Role::Client;
+        applies.then(|| hardening.bootstrap.get(&node).cloned().unwrap_or_default())
     }
 
     /// The default of `ZIPNET_ALLOWED_SERVERS`.
     pub(super) fn list_servers(&self, node: NodeId, env: &mut BTreeMap<String, String>) {
-        if let Some(hardening) = &self.hardening {
-            let original = || self.first_list(node, Role::Server);
-            let listed = hardening.server_lists.get(&node).cloned().unwrap_or_else(original);
+        if let Some(listed) = self.hardening.as_ref().and_then(|hardening| hardening.server_lists.get(&node))
+        {
             let listed = Vec::from_iter(listed.iter().map(PeerId::to_string));
             env.entry(ALLOWED_SERVERS.to_owned()).or_insert_with(|| listed.join(","));
         }
@@ -237,19 +281,25 @@ impl Cast {
     /// The content of a node's client allow-list, if it has one.
     #[must_use]
     pub fn client_list(&self, node: NodeId) -> Option<ClientList> {
-        if self.is_operated() {
-            return self.installed(node)?.clients.clone();
+        let mut list = self.written_list(node)?.clone();
+        if !self.is_operated() {
+            list.readers.extend(self.spare_aggregators(node));
         }
-        let pending = self.pending_clients(node);
-        let counted = &self.allow_list(node, Role::Client)? - &pending;
-        let accepted = self.accepted_clients(node);
-        Some(ClientList { counted, pending, accepted, readers: self.listed_readers(node) })
+        Some(list)
+    }
+
+    fn written_list(&self, node: NodeId) -> Option<&ClientList> {
+        if self.is_operated() {
+            return self.installed(node)?.clients.as_ref();
+        }
+        self.hardening.as_ref()?.lists.get(&node)
     }
 
     /// Whether a deployment serves only listed ids. One with an archive cannot, and neither can release 0.1.4.
     fn is_private(&self, home: usize) -> bool {
         let is_current = |hardening: &Hardening| hardening.is_recommended && !hardening.is_of_old_release;
-        self.hardening.as_ref().is_some_and(is_current) && self.archive_urls(home).is_empty()
+        self.hardening.as_ref().is_some_and(is_current)
+            && !self.of_role(home, Role::Client).any(|node| self.is_archive(node))
     }
 
     /// The listed key that all readers of a deployment share, if it is private.
@@ -259,80 +309,59 @@ impl Cast {
         self.is_private(home).then(|| self.fresh_secret(first, READER_KEY))
     }
 
-    /// The readers' key. An aggregator also lists all aggregators, with the identities that they may get next.
-    fn listed_readers(&self, node: NodeId) -> BTreeSet<PeerId> {
+    /// No verb lists a reader, so an aggregator of a private instance lists all others, with their next identities.
+    fn spare_aggregators(&self, node: NodeId) -> Vec<PeerId> {
         let home = self.get(node).home;
-        let Some(secret) = self.reader_secret(home) else { return BTreeSet::new() };
-        let mut readers = BTreeSet::from([peer_of(&secret)]);
-        if self.get(node).role == Role::Aggregator && !self.is_relay(node) {
-            for other in self.of_role(home, Role::Aggregator).filter(|it| !self.is_relay(*it)) {
-                let next = (1..=SPARE_AGGREGATORS)
-                    .map(|more| self.fresh_secret(other, self.get(other).fresh + more));
-                readers.extend(next.map(|secret| peer_of(&secret)).chain([self.peer(other)]));
-            }
+        let aggregators =
+            Vec::from_iter(self.of_role(home, Role::Aggregator).filter(|it| !self.is_relay(*it)));
+        if !aggregators.contains(&node) || !self.is_private(home) {
+            return Vec::new();
         }
-        readers
+        let identities = |other| {
+            let next = (1..=SPARE_AGGREGATORS)
+                .map(move |more| self.fresh_secret(other, self.get(other).fresh + more));
+            next.map(|secret| peer_of(&secret)).chain([self.peer(other)])
+        };
+        aggregators.into_iter().flat_map(identities).collect()
     }
 
     /// A descriptor of a deployment. A build with other round parameters comes with a descriptor that has them.
     fn descriptor(
         &self,
         home: usize,
-        revision @ Revision { operators, statements, .. }: &Revision,
+        revision: &Revision,
         params: RoundParams,
         address: &dyn Fn(NodeId) -> String,
     ) -> Descriptor {
-        let deployment = &self.deployments[home];
-        let statement = |(operator, servers): (_, Vec<_>)| {
-            statements
-                .get(&operator)
-                .cloned()
-                .unwrap_or_else(|| self.statement(operator, 1, &servers, address))
-        };
-        let statements: Vec<_> = self.first_statements_of(home, operators).map(statement).collect();
+        let first = &self.hardening.as_ref().expect("only then is there one").descriptors[home];
+        let statements = self.statements_in(home, revision, address);
         let [min_operators, min_servers, min_participants] = self.floors_in(home, revision);
-        let instance = Instance::new(&instance_of(deployment)).expect("a hardened instance has a valid name");
-        let env = deployment.env_of(Role::Server);
-        let universe = env.get(UNIVERSE).or_else(|| Variable::named(UNIVERSE)?.default());
         Descriptor {
-            operators: Operators::new(instance, statements, Some(min_operators), &Strict)
-                .expect("each operator signed once"),
-            universe: universe.unwrap_or_default().to_owned(),
+            operators: Operators::new(
+                first.operators.instance().clone(),
+                statements,
+                Some(min_operators),
+                &Strict,
+            )
+            .expect("each operator signed once"),
             params,
             min_participants,
             min_servers: Some(min_servers).filter(|floor| *floor > 0),
-            attestation: None,
-            is_private: self.is_private(home),
-            archives: self.archive_urls(home),
-            client_settings: self.client_settings(home),
+            ..first.clone()
         }
     }
 
-    /// Only a recommended descriptor names its archives. No simulated reader uses the URLs.
-    fn archive_urls(&self, home: usize) -> Vec<String> {
-        let clients = self.of_role(home, Role::Client);
-        let archives = clients.filter(|node| self.is_recommended() && self.is_archive(*node));
-        archives.map(|node| format!("https://{}.invalid", self.name(node))).collect()
-    }
-
-    /// The values with which a deployment's clients start, if descriptors carry them.
-    fn client_settings(&self, home: usize) -> ClientSettings {
-        let mut settings = ClientSettings::default();
-        if self.hardening.as_ref().is_none_or(|hardening| !hardening.is_recommended) {
-            return settings;
-        }
-
-        for variable in ClientSettings::carried() {
-            let role = if variable.roles.contains(&Role::Client) { Role::Client } else { Role::Server };
-            let env = self.deployments[home].env_of(role);
-            let own = env.get(variable.name).filter(|value| !value.is_empty());
-            // The nodes themselves refuse an invalid value.
-            drop(settings.set(variable.name, own.or(variable.default()).unwrap_or_default()));
-        }
-        if self.hardening.as_ref().is_some_and(|hardening| hardening.is_of_old_release) {
-            settings.omit_round_period();
-        }
-        settings
+    fn statements_in(
+        &self,
+        home: usize,
+        revision: &Revision,
+        address: &dyn Fn(NodeId) -> String,
+    ) -> Vec<Statement> {
+        let statement = |(operator, servers): (_, Vec<_>)| {
+            let later = revision.statements.get(&operator).cloned();
+            later.unwrap_or_else(|| self.statement(operator, 1, &servers, address))
+        };
+        self.first_statements_of(home, &revision.operators).map(statement).collect()
     }
 
     /// The operator, server and participant floors in the descriptor that a node was given last, and its operators.
@@ -390,9 +419,7 @@ impl Cast {
             return Err(Refusal(format!("`min_operators` is above {count}, the number of operators")));
         }
         let text = |cast: &Self| {
-            cast.files(node, &BTreeMap::new(), crate::site::round_params(cast.deployment(node)), &|_| {
-                String::new()
-            })
+            cast.files(node, &BTreeMap::new(), round_params(cast.deployment(node)), &|_| String::new())
         };
         let before = text(self);
         if let Some(hardening) = &mut self.hardening {
@@ -406,32 +433,20 @@ impl Cast {
     /// Sets the aggregators whose addresses an operator's later statements give.
     pub(crate) fn name_aggregators(&mut self, operator: NodeId, aggregators: &[NodeId]) {
         let named = aggregators.iter().map(|node| (*node, self.peer(*node))).collect();
-        self.hardening.as_mut().expect("only then is there an operator").aggregators.insert(operator, named);
+        self.hardening_mut().aggregators.insert(operator, named);
     }
 
     /// The peers of a role that the latest process of a node admits. `None` if it has no such list.
     pub(crate) fn allow_list(&self, node: NodeId, role: Role) -> Option<BTreeSet<PeerId>> {
-        if self.is_operated() {
-            let installation = self.installed(node)?;
-            return match role {
-                Role::Server => installation.servers.clone(),
-                Role::Client => installation.clients.as_ref().map(ClientList::admitted),
-                Role::Aggregator => None,
-            };
-        }
-        let in_file = |lists: fn(&Hardening) -> &LiteMap<NodeId, BTreeSet<PeerId>>| {
-            let hardening = self.hardening.as_ref()?;
-            Some(lists(hardening).get(&node).cloned().unwrap_or_else(|| self.first_list(node, role)))
-        };
-        match (self.get(node).role, role) {
-            (Role::Server, Role::Server) => {
+        match role {
+            Role::Client => self.written_list(node).map(ClientList::admitted),
+            Role::Server if self.is_operated() => self.installed(node)?.servers.clone(),
+            Role::Server if self.get(node).role == Role::Server => {
                 let is_set = self.settings(node).contains_key(ALLOWED_SERVERS);
-                self.listed_in(node, ALLOWED_SERVERS)
-                    .filter(|_| is_set)
-                    .or_else(|| in_file(|it| &it.server_lists))
+                let in_variable = self.listed_in(node, ALLOWED_SERVERS).filter(|_| is_set);
+                in_variable.or_else(|| self.hardening.as_ref()?.server_lists.get(&node).cloned())
             }
-            (Role::Server | Role::Aggregator, Role::Client) => in_file(|it| &it.lists),
-            _ => None,
+            Role::Server | Role::Aggregator => None,
         }
     }
 
@@ -501,13 +516,13 @@ impl Cast {
         servers: &[NodeId],
         address: &dyn Fn(NodeId) -> String,
     ) -> Statement {
-        let hardening = self.hardening.as_mut().expect("only then is there an operator");
+        let hardening = self.hardening_mut();
         hardening.named.insert(operator, servers.to_vec());
         let signed = hardening.signed.entry(operator);
         let sequence = *signed.and_modify(|count| *count += 1).or_insert(1) + 1;
         let servers = Vec::from_iter(servers.iter().map(|server| (*server, self.peer(*server))));
         let statement = self.statement(operator, sequence, &servers, address);
-        self.hardening.as_mut().expect("it was just used").newest.insert(operator, statement.clone());
+        self.hardening_mut().newest.insert(operator, statement.clone());
         statement
     }
 
@@ -522,7 +537,7 @@ impl Cast {
         let own =
             self.operators(self.get(operator).home).into_iter().filter(|(peer, _)| *peer == next.operator);
         let first = open(own.flat_map(|(_, servers)| servers).collect());
-        let hardening = self.hardening.as_mut().expect("only then is there an operator");
+        let hardening = self.hardening_mut();
         let terms = hardening.terms.entry(operator).or_insert_with(|| [(1, first)].into());
         let replaced = terms.values_mut().next_back().expect("it has the first statement");
         for (log, last) in until {
@@ -555,7 +570,7 @@ impl Cast {
         node: NodeId,
         ends: &[(LogId, Round, Digest)],
     ) -> Vec<(NodeId, Vec<NodeId>)> {
-        let hardening = self.hardening.as_mut().expect("only then are there operators");
+        let hardening = self.hardening_mut();
         hardening.ended_logs.extend(ends.iter().map(|(log, round, digest)| (*log, (*round, *digest))));
         self.statements(self.get(node).home)
     }
@@ -576,42 +591,21 @@ impl Cast {
         let [clients, pending, accepted] = [clients, pending, accepted]
             .map(|nodes| BTreeSet::from_iter(nodes.iter().map(|client| self.peer(*client))));
         let pending = &pending | &accepted;
-        let list = ClientList {
-            counted: &clients - &pending,
-            pending,
-            accepted,
-            readers: self.listed_readers(node),
-        };
-        let hardening = self.hardening.as_mut().expect("only then is there a list");
-        hardening.lists.insert(node, list.admitted());
-        hardening.pending.insert(node, list.pending.clone());
-        hardening.accepted.insert(node, list.accepted.clone());
-        list
+        let readers = self.written_list(node).map(|list| list.readers.clone()).unwrap_or_default();
+        let list = ClientList { counted: &clients - &pending, pending, accepted, readers };
+        self.hardening_mut().lists.insert(node, list);
+        self.client_list(node).expect("it was just written")
     }
 
     /// The pending clients on a node's allow-list that a server counts once they take part.
     pub(crate) fn accepted_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
-        if let Some(list) = self.installed(node).and_then(|it| it.clients.as_ref()) {
-            return list.accepted.clone();
-        }
-        self.hardening
-            .as_ref()
-            .and_then(|hardening| hardening.accepted.get(&node))
-            .cloned()
-            .unwrap_or_default()
+        self.written_list(node).map(|list| list.accepted.clone()).unwrap_or_default()
     }
 
     /// The pending clients on a node's allow-list.
     #[must_use]
     pub fn pending_clients(&self, node: NodeId) -> BTreeSet<PeerId> {
-        if let Some(list) = self.installed(node).and_then(|it| it.clients.as_ref()) {
-            return list.pending.clone();
-        }
-        self.hardening
-            .as_ref()
-            .and_then(|hardening| hardening.pending.get(&node))
-            .cloned()
-            .unwrap_or_default()
+        self.written_list(node).map(|list| list.pending.clone()).unwrap_or_default()
     }
 
     /// Replaces the server allow-list of a node, and returns it. An operator lists a new identity before it starts.
@@ -622,7 +616,7 @@ impl Cast {
             list.extend(servers.iter().copied().map(next));
         }
         self.get_mut(node).env.remove(ALLOWED_SERVERS);
-        self.hardening.as_mut().expect("only then is there a list").server_lists.insert(node, list.clone());
+        self.hardening_mut().server_lists.insert(node, list.clone());
         list
     }
 
@@ -671,7 +665,7 @@ impl Cast {
 
 #[cfg(test)]
 mod tests {
-    use zipnet_facts::variable::SEND_DELAY;
+    use zipnet_facts::variable::{AGGREGATOR, SEND_DELAY};
     use zipnet_sim_world::random::Random;
 
     use super::*;
@@ -696,8 +690,8 @@ mod tests {
         let cast = Cast::new(&zipnet_scenarios_format::read("", TWO_INSTANCES).unwrap(), Random::new(1));
         let peers = |names| BTreeSet::from_iter(cast.named(names).into_iter().map(|node| cast.peer(node)));
         let settings = |name| cast.settings(cast.named(name)[0]);
-        assert_eq!(cast.first_list(0, Role::Server), peers("server-1,server-2,server-3"));
-        assert_eq!(cast.first_list(0, Role::Client), peers("client-1,client-2"));
+        assert_eq!(cast.allow_list(0, Role::Server).unwrap(), peers("server-1,server-2,server-3"));
+        assert_eq!(cast.allow_list(0, Role::Client).unwrap(), peers("client-1,client-2"));
         assert_eq!(settings("server-1")[AGGREGATOR], "aggregator-1");
         assert!(
             settings("client-1").contains_key(SEND_DELAY) && !settings("client-3").contains_key(SEND_DELAY)
