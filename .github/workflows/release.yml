@@ -1,4 +1,4 @@
-# Builds the files of a release. docs/internals/releasing.md has the steps before and after.
+# Builds and publishes the files of a release. docs/internals/releasing.md has the steps before and after.
 name: release
 
 on:
@@ -32,6 +32,16 @@ jobs:
             fi
           done
 
+      - name: Check that cargo binstall will look here
+        run: |
+          line="repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\""
+          for manifest in prod/Cargo.toml sim/Cargo.toml; do
+            if ! grep -qxF "$line" "$manifest"; then
+              echo "::error::The table [package] of $manifest needs the line $line"
+              exit 1
+            fi
+          done
+
       - run: prod/deploy/package
       - run: prod/deploy/sbom
 
@@ -55,3 +65,23 @@ jobs:
           name: zipnet-${{ github.ref_name }}
           path: out/release
           if-no-files-found: error
+
+  # Only this job may write to the repository, and it runs none of the project's code or dependencies.
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v8
+        with:
+          name: zipnet-${{ github.ref_name }}
+      - run: sha256sum --check SHA256SUMS
+      - name: Create the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          changelog=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md
+          gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --verify-tag \
+            --title "zipnet ${GITHUB_REF_NAME#v}" --notes "Read the [changelog]($changelog) before you upgrade."

@@ -7,6 +7,7 @@ mod cli_sweep;
 mod commands;
 mod consensus;
 mod delivery;
+mod download;
 mod effects;
 mod ending;
 mod engine_scenarios;

@@ -1,7 +1,8 @@
 # Runs the scenarios of this repository in the zipnet simulator.
 #
 # ZIPNET_GIT_URL is the git URL of zipnet, and ZIPNET_GIT_REV the commit to
-# install (if empty, the latest). A seed repeats its run only with one build.
+# install (if empty, the latest). A release is downloaded, and any other commit
+# is compiled. A seed repeats its run only with one build.
 # Repository variables of these names override the values below, but GitHub does
 # not pass them to pull requests from forks.
 name: zipnet scenarios
@@ -44,8 +45,40 @@ jobs:
           path: ~/.cargo/bin/zipnet-sim
           key: zipnet-sim-${{ runner.os }}-${{ runner.arch }}-${{ steps.zipnet.outputs.rev }}
 
-      - name: Install the simulator
+      - name: Download the simulator of a release
+        id: download
         if: steps.cache.outputs.cache-hit != 'true'
+        env:
+          REV: ${{ steps.zipnet.outputs.rev }}
+        run: |
+          # The second line of an annotated tag has its commit.
+          release=$(git ls-remote --tags "$ZIPNET_GIT_URL" 'v*' | awk -v rev="$REV" '
+            { sub(/.*\//, "", $2); sub(/\^\{\}$/, "", $2); commits[$2] = $1 }
+            END { for (tag in commits) if (tag == rev || index(commits[tag], rev) == 1) print tag, commits[tag] }')
+          if [ -z "$release" ]; then exit 0; fi
+          read -r tag commit <<<"$release"
+          name=zipnet-${tag#v}-$(uname -m)-linux
+          cd "$(mktemp -d)"
+          for file in SHA256SUMS "$name.tar.gz"; do
+            if ! curl --fail --silent --location --retry 3 --remote-name "${ZIPNET_GIT_URL%.git}/releases/download/$tag/$file"; then
+              echo "::notice::$file of $tag cannot be downloaded, so the simulator is compiled."
+              exit 0
+            fi
+          done
+          if ! grep -F " $name.tar.gz" SHA256SUMS | sha256sum --check --quiet; then
+            echo "::error::$name.tar.gz does not have the checksum of the release."
+            exit 1
+          fi
+          tar --extract --file "$name.tar.gz" "$name/bin/zipnet-sim"
+          if [[ $("$name/bin/zipnet-sim" build-info) != *"$commit"* ]]; then
+            echo "::error::The simulator in $name.tar.gz is not a build of $commit that runs here."
+            exit 1
+          fi
+          install -D "$name/bin/zipnet-sim" ~/.cargo/bin/zipnet-sim
+          echo "done=true" >>"$GITHUB_OUTPUT"
+
+      - name: Compile the simulator
+        if: steps.cache.outputs.cache-hit != 'true' && steps.download.outputs.done != 'true'
         env:
           SOURCE_COMMIT: ${{ steps.zipnet.outputs.rev }}
           RUSTUP_TOOLCHAIN: "@RUST_VERSION@"
