@@ -84,7 +84,11 @@ impl Machines {
             }));
         }
         // The setting overrides the drawn value. The properties get it from the text, and not from the node.
-        let lifetime = env.get(KEY_LIFETIME).and_then(|text| parse_duration(text));
+        let described = self
+            .cast
+            .installed(node)
+            .and_then(|it| it.descriptor.as_ref()?.client_settings.get(KEY_LIFETIME));
+        let lifetime = env.get(KEY_LIFETIME).map(String::as_str).or(described).and_then(parse_duration);
         let tuning =
             Tuning { rekey_s: lifetime.map_or(self.tuning.rekey_s, |time| time.as_secs()), ..self.tuning };
         let info = BuildInfo {

@@ -14,6 +14,7 @@ use crate::deployment::files::install::site::Site;
 use crate::deployment::rules::configuration::Configuration;
 use crate::deployment::rules::local::NodeFolder;
 use crate::deployment::rules::node::Kind;
+use crate::deployment::rules::plan::installation::restore_carried;
 use crate::deployment::rules::plan::progress::{self, Running, Seen};
 use crate::error::CliError;
 use crate::node::Target;
@@ -72,6 +73,8 @@ pub(super) async fn started(host: &Host, folder: &NodeFolder, state: &Path) -> O
         started.settings.set(variable, value);
     }
     started.descriptor = descriptor.and_then(|text| Descriptor::parse(&text).ok()).map(Rc::new);
+    // The descriptors are compared as well.
+    restore_carried(folder.kind, &mut started, &folder.stored.settings);
     Some(started)
 }
 

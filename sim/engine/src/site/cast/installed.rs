@@ -9,7 +9,7 @@ use zipnet_facts::VARIABLES;
 use zipnet_facts::variable::{
     ALLOWED_CLIENTS, ALLOWED_SERVERS, DESCRIPTOR, Holds, INSTANCE, MIN_PARTICIPANTS, SECRET,
 };
-use zipnet_link::config::descriptor::Descriptor;
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 use zipnet_link::config::{
     ClientList, content_key, parse_allowed_servers, parse_client_list, parse_peer_addresses,
 };
@@ -98,20 +98,23 @@ impl Cast {
             if let Some(secret) = installation.files.variables.get(SECRET) {
                 self.expect_identity(node, peer_of(secret));
             }
-            self.get_mut(node).env = self.with_node_names(installation);
+            self.get_mut(node).env = self.with_node_names(node, installation);
             installation.descriptor.iter().for_each(|descriptor| self.learn_operators(descriptor));
         }
         self.get_mut(node).installed = installation;
     }
 
     /// The variables as a scenario would write them, so that nodes can be compared.
-    fn with_node_names(&self, installation: &Installation) -> BTreeMap<&'static str, String> {
+    fn with_node_names(&self, node: NodeId, installation: &Installation) -> BTreeMap<&'static str, String> {
         let mut env = BTreeMap::new();
-        // `zipnet join` takes these from its descriptor.
-        if let Some(descriptor) = installation.descriptor.as_ref().filter(|_| installation.files.is_member) {
-            env.insert(MIN_PARTICIPANTS, descriptor.min_participants.to_string());
-            let carried =
-                VARIABLES.iter().filter_map(|it| Some((it.name, descriptor.client_settings.get(it.name)?)));
+        // A node takes these from its descriptor.
+        if let Some(descriptor) = &installation.descriptor {
+            if installation.files.is_member {
+                env.insert(MIN_PARTICIPANTS, descriptor.min_participants.to_string());
+            }
+            let role = self.get(node).role;
+            let read = ClientSettings::carried().filter(|it| it.roles.contains(&role));
+            let carried = read.filter_map(|it| Some((it.name, descriptor.client_settings.get(it.name)?)));
             env.extend(carried.map(|(name, value)| (name, value.to_owned())));
         }
         for variable in VARIABLES.iter().filter(|it| ![SECRET, INSTANCE, ALLOWED_SERVERS].contains(&it.name))

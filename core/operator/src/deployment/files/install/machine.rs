@@ -12,7 +12,7 @@ use crate::deployment::rules::configuration::{Configuration, Parser};
 use crate::deployment::rules::env_file::EnvFile;
 use crate::deployment::rules::node::{self, Kind};
 use crate::deployment::rules::plan::Effect;
-use crate::deployment::rules::plan::installation::{Decision, History, Installed};
+use crate::deployment::rules::plan::installation::{self, Decision, History, Installed};
 use crate::error::{CliError, Context as _, bail};
 use crate::system::{Host, Mode};
 use crate::writes::{Files, awaits_completion};
@@ -181,9 +181,12 @@ impl Machine {
     fn installed(&self, service: &Service) -> Result<Installed, CliError> {
         let files = &self.files;
         let settings = read_settings(files, &service.private("env"))?.unwrap_or_default();
+        let mut node = self.configuration(settings).advice("correct or delete it, and install again")?;
+        let given = read_settings(files, &service.private("env.installed"))?;
+        given.iter().for_each(|given| installation::restore_carried(service.kind, &mut node, given));
         Ok(Installed {
-            node: self.configuration(settings).advice("correct or delete it, and install again")?,
-            given: read_settings(files, &service.private("env.installed"))?,
+            node,
+            given,
             revision: node_folder::revision(files, &service.public().join(REVISION))?,
             history: self.history(&service.private(HISTORY))?,
         })
@@ -226,7 +229,6 @@ impl Machine {
         }
         let settings =
             service.installed.as_ref().map_or_else(|| wanted.clone(), |it| it.merge(service.kind, &wanted));
-        files.update(service.private("env"), settings.text(), Mode::Secret);
         files.update(service.private("env.installed"), wanted.text(), Mode::Secret);
         files.update(public.join(REVISION), format!("{}\n", source.revision), Mode::Service);
         match source.offer()? {
@@ -235,6 +237,8 @@ impl Machine {
             None => {}
         }
         let next = self.configuration(settings)?;
+        let stored = installation::without_carried(service.kind, &next);
+        self.files.update(service.private("env"), stored.text(), Mode::Secret);
         let mut decision = service.installed.as_ref().unwrap_or(&Installed::default()).decide(
             &source.candidate(),
             &wanted,

@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
+use std::rc::Rc;
+
 use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::PeerId;
+use zipnet_facts::variable::ROUND_PERIOD;
 use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, Policy, Reload, Scope, Weakens};
+use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
 
 use super::protections::Changed;
 use super::risk::Risk;
@@ -76,6 +80,41 @@ pub(crate) struct Decision {
 /// The settings that can follow from the description.
 fn derived(kind: Kind) -> impl Iterator<Item = &'static str> {
     derive::variables(kind).chain(lists_of(kind).map(|list| list.variable)).chain([DESCRIPTOR, BOOTSTRAP])
+}
+
+/// The variables in which a node must agree with its descriptor, as far as that has them.
+fn carried(kind: Kind, node: &Configuration) -> Vec<&'static str> {
+    let Some(descriptor) = &node.descriptor else { return Vec::new() };
+    let read = ClientSettings::carried().filter(|variable| match kind {
+        Kind::Server => variable.name == ROUND_PERIOD,
+        Kind::Client => variable.name != ROUND_PERIOD,
+        _ => false,
+    });
+    read.map(|variable| variable.name).filter(|name| descriptor.client_settings.get(name).is_some()).collect()
+}
+
+/// The settings for a service's file, without those that repeat its descriptor. A power failure may leave one of these two
+/// files old and the other new, and the node must then start.
+pub(crate) fn without_carried(kind: Kind, node: &Configuration) -> EnvFile {
+    let mut settings = node.settings.clone();
+    for name in carried(kind, node) {
+        let agrees = |(value, descriptor): (&str, &Rc<Descriptor>)| {
+            descriptor.client_settings.contradiction(name, value).is_none()
+        };
+        if node.settings.get(name).zip(node.descriptor.as_ref()).is_some_and(agrees) {
+            settings.set(name, "");
+        }
+    }
+    settings
+}
+
+/// Reverses [`without_carried`], with the values that the node was `given`.
+pub(crate) fn restore_carried(kind: Kind, node: &mut Configuration, given: &EnvFile) {
+    for name in carried(kind, node) {
+        if let (None, Some(value)) = (node.settings.get(name), given.get(name)) {
+            node.settings.set(name, value);
+        }
+    }
 }
 
 impl Installed {

@@ -122,7 +122,9 @@ fn effect_of(kind: Kind, old: &Descriptor, new: &Descriptor) -> Effect {
     if kind != Kind::Client {
         used.client_settings.clone_from(&old.client_settings);
     }
-    if used.fingerprint() != old.fingerprint() {
+    let periods = old.client_settings.round_period().zip(new.client_settings.round_period());
+    let has_other_period = kind == Kind::Server && periods.is_some_and(|(old, new)| old != new);
+    if used.fingerprint() != old.fingerprint() || has_other_period {
         Effect::Restart
     } else if new.min_participants != old.min_participants
         || kind == Kind::Client && new.archives != old.archives
