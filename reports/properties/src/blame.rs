@@ -7,6 +7,7 @@ mod freezes;
 mod replays;
 mod votes;
 
+use core::time::Duration;
 use std::collections::BTreeSet;
 
 use litemap::LiteMap;
@@ -62,6 +63,10 @@ pub(crate) struct Blame {
     newcomers: Option<LiteMap<PeerId, Time>>,
     /// When the last round opened, and its roster.
     opened: (Time, Vec<PeerId>),
+    /// Each server's round period.
+    periods: LiteMap<PeerId, Duration>,
+    /// When a server last started with a longer period than it had.
+    period_raised_at: Option<Time>,
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -89,6 +94,7 @@ impl Blame {
         let lacks_server = cause == "no-aggregate"
             && self.roster_refused_at.get(peer).is_some_and(|at| now.since(*at) < grace::BLAME);
         let is_explained = is_wrong_pin
+            || cause == "unsigned" && self.signs_slowly(now, peer)
             || may_withhold
             || lacks_server
             || cause == "declines" && self.newcomers.as_ref().is_some_and(|new| new.contains_key(peer))
@@ -104,6 +110,12 @@ impl Blame {
             )),
             None => Ok(()),
         }
+    }
+
+    /// Whether a server has a longer period than another one has, or had lately. It signs at its own pace.
+    fn signs_slowly(&self, now: Time, server: &PeerId) -> bool {
+        let has_faster = self.periods.values().any(|other| Some(other) < self.periods.get(server));
+        has_faster || self.period_raised_at.is_some_and(|at| now.since(at) < grace::BLAME)
     }
 
     /// Whether a fault has left a server behind the others, so that it describes a round that is over.
@@ -173,6 +185,11 @@ impl Property for Blame {
                 self.pending_until.entry(subject.peer).and_modify(|until| *until = now.min(*until));
             }
             Seen::Step(Step::Pending(_)) => _ = self.pending_until.insert(subject.peer, Time::NEVER),
+            Seen::Setting(Setting::RoundTiming { period, .. }) => {
+                if self.periods.insert(subject.peer, period).is_some_and(|old| old < period) {
+                    self.period_raised_at = Some(now);
+                }
+            }
             Seen::Setting(Setting::Pins { pins }) => _ = self.clients.insert(subject.peer, pins.clone()),
             Seen::Setting(Setting::Descriptor { operators, .. }) => {
                 self.stated.extend(operators.statements().flat_map(|it| &it.declares.servers));
@@ -222,8 +239,6 @@ impl Property for Blame {
 
 #[cfg(test)]
 mod tests {
-    use core::time::Duration;
-
     use zipnet_core::crypto::key::PublicKey;
     use zipnet_core::types::id::{Digest, LogId};
     use zipnet_facts::Stall;
@@ -265,6 +280,22 @@ mod tests {
         real.see("server-2", started()).expect("it starts");
         real.pass(grace::BLAME);
         real.fact("server-1", stalled("unsigned", "server-2")).expect("a real machine may be slow");
+    }
+
+    #[test]
+    fn only_the_server_with_the_longer_period_may_sign_late() {
+        for (seconds, is_excused) in [(30, true), (8, false), (3, false)] {
+            let mut judge = judge(grace::BLAME);
+            for (server, seconds) in [("server-1", 8), ("server-2", seconds)] {
+                let period = Duration::from_secs(seconds);
+                judge.see(server, Seen::Setting(Setting::RoundTiming { period, deadline: period })).unwrap();
+            }
+            assert_eq!(
+                judge.fact("server-1", stalled("unsigned", "server-2")).is_ok(),
+                is_excused,
+                "{seconds}"
+            );
+        }
     }
 
     #[test]

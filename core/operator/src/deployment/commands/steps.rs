@@ -19,6 +19,7 @@ use crate::deployment::rules::local::NodeFolder;
 use crate::deployment::rules::node::Kind;
 use crate::deployment::rules::plan::agreement::{self, Change};
 use crate::deployment::rules::plan::operators::turnover;
+use crate::deployment::rules::plan::pauses::raises_period;
 use crate::deployment::rules::plan::{Effect, Step, review};
 use crate::descriptor::FILE as DESCRIPTOR;
 use crate::shell::word;
@@ -285,9 +286,11 @@ impl Deployment {
     }
 
     fn after_update(&self, kind: Kind, effect: Effect) -> String {
+        let stalls_rounds = turnover(&self.applied.descriptor, &self.next.descriptor).is_some()
+            || raises_period(&self.applied, &self.next);
         let text = match (effect, kind) {
             (Effect::None | Effect::Reload, _) => "No restart is needed.",
-            (_, Kind::Server) if turnover(&self.applied.descriptor, &self.next.descriptor).is_some() => {
+            (_, Kind::Server) if stalls_rounds => {
                 "Then restart one server at a time, each after `zipnet wait leader` has succeeded."
             }
             (_, Kind::Server) => {

@@ -12,6 +12,7 @@ use super::order::Step;
 use super::protections::Effect;
 use crate::deployment::rules::description::Description;
 use crate::deployment::rules::node::Kind;
+use crate::deployment::rules::traffic::period;
 
 /// Rounds may stop from when any node does the first of these steps until all nodes have done the last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,6 +35,8 @@ pub(crate) enum Cause {
     Quota,
     /// A server that starts without the removed aggregator signs no round until the others have approved the next one.
     Approval,
+    /// A server signs no headers faster than its own period, so a leader with a much shorter one finishes no round.
+    Period,
     /// Fewer members may be absent than before. This outlasts the last step.
     Absences,
     /// A node restarts, joins or leaves. Rounds resume without another operator.
@@ -68,10 +71,17 @@ pub(crate) fn pauses(before: &Description, after: &Description, steps: &[Step]) 
     );
     let needs_approval = steps.iter().any(|step| matches!(step, Step::Approve(_)));
     span(Cause::Approval, needs_approval, &|step| matches!(step, Step::Share | Step::Approve(_)));
+    span(Cause::Period, raises_period(before, after), &|step| {
+        matches!(step, Step::Update { kind: Kind::Server, .. })
+    });
     span(Cause::Absences, needed > present + entering.len(), &|step| *step != Step::Share);
     let interruptions = steps.iter().enumerate().filter(|(_, step)| interrupts(step));
     pauses.extend(interruptions.map(|(index, _)| Pause { steps: index..=index, cause: Cause::Interruption }));
     pauses
+}
+
+pub(crate) fn raises_period(before: &Description, after: &Description) -> bool {
+    period(&after.settings) > period(&before.settings)
 }
 
 fn interrupts(step: &Step) -> bool {
@@ -120,6 +130,7 @@ impl fmt::Display for Cause {
                 "Rounds pause if the removed aggregator is in use, and a server restarts before all have approved the next \
                  one."
             }
+            Self::Period => "Rounds may pause while some servers have the longer period, and the leader does not.",
             Self::Absences => "Rounds pause if as many members are absent as were allowed so far, until some return.",
             Self::Interruption => "Rounds pause briefly when a node restarts, joins or leaves, and for as long as one is down for a move.",
         })
