@@ -82,8 +82,10 @@ fn missing_restarts(survey: &Survey<'_>) -> Vec<Note> {
     let has_old_descriptor = |node| {
         let mut terms =
             [survey.machines.of(node).descriptor_terms.clone(), survey.cast.descriptor_terms(node)];
-        // An aggregator takes the participant floor from each header, so `zipnet deployment` does not restart it for that.
-        if survey.cast.is_operated() && survey.cast.get(node).role == Role::Aggregator {
+        // An aggregator takes the participant floor from each header, and a reader has none. So `zipnet deployment` does
+        // not restart them for that.
+        let has_no_floor = survey.cast.get(node).role == Role::Aggregator || survey.cast.reads(node);
+        if survey.cast.is_operated() && has_no_floor {
             terms.iter_mut().flatten().for_each(|([.., participants], _)| *participants = 0);
         }
         terms[0] != terms[1]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use zipnet_core::types::id::PeerId;
 use zipnet_facts::variable::SECRET_FILE;
 use zipnet_flags::ProxyFlag;
 use zipnet_flags::table::Values;
@@ -64,13 +65,10 @@ pub(crate) async fn run(
     let keys = sign_moves(&mut deployment, arguments)?;
     Consent { fingerprint: None, is_forced: arguments.change.is_forced() }
         .decide(deployment.risks.clone(), &deployment.next)?;
-    let own = deployment
-        .next
-        .unpublished()
-        .map(|statement| statement.operator)
-        .filter(|key| deployment.acts_for(*key));
     let paths = Vec::from_iter(
-        own.filter_map(|key| Some((key, arguments.folder.join(deployment.statement_file(key)?)))),
+        unpublished(&deployment)
+            .into_iter()
+            .filter_map(|key| Some((key, arguments.folder.join(deployment.statement_file(key)?)))),
     );
     if arguments.change.dry_run {
         for (_, path) in paths {
@@ -112,6 +110,12 @@ pub(crate) async fn run(
         }
     }
     Ok(deployment)
+}
+
+/// The operators that this folder acts for, and whose newest statements are not published.
+pub(super) fn unpublished(deployment: &Deployment) -> Vec<PeerId> {
+    let operators = deployment.next.unpublished().map(|statement| statement.operator);
+    operators.filter(|key| deployment.acts_for(*key)).collect()
 }
 
 /// The secret of a node in this folder. Every node lists a published server, even one that is about to leave, so that is

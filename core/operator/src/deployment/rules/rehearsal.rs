@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use zipnet_core::types::id::{PeerId, Role};
 
 use self::limits::Limit;
-use self::procedure::{Change, Procedure, named};
+use self::procedure::{Change, Procedure};
 use self::script::Pace;
 use self::toml::{list, quoted, span};
 use self::topology::{Operator, Topology};
@@ -62,10 +62,18 @@ impl Rehearsal {
         let mut notes = vec![conditions(&topology, procedure.absent.len())];
         let undisturbed = procedure.script.ids.len();
 
-        let complete = with_publications(&topology, &before.description, &after.description, steps);
+        let complete = with_open_steps(&topology, &before.description, &after.description, steps);
         procedure.change(Change { before, after, steps: &complete }, false);
+        if procedure.script.ids.len() == undisturbed {
+            if before.description != after.description
+                || steps.iter().any(|it| matches!(it, Step::Update { .. }))
+            {
+                return Err(Limit::NoChange);
+            }
+            notes.push("nothing changes, so this tests the deployment as it is".to_owned());
+        }
         let mut state = after.clone();
-        for step in steps {
+        for step in &complete {
             let Step::Remove(peer) = step else { continue };
             state.description.descriptor.operators = state.description.planned.clone();
             let earlier = state.clone();
@@ -74,6 +82,7 @@ impl Rehearsal {
             let is_edited = earlier.description.kind_of(*peer) == Some(Kind::Server);
             procedure.change(Change { before: &earlier, after: &state, steps: &further }, is_edited);
         }
+        procedure.settle(&state);
         let disturbed = &procedure.script.ids[undisturbed..];
         let disturbances = disturbances(procedure.script.pace, disturbed, &before.description);
         procedure.end(&state);
@@ -81,7 +90,7 @@ impl Rehearsal {
         let script = procedure.script;
         if !script.paused.is_empty() {
             notes.push(format!(
-                "rounds pause only where a plan says so, after these steps: {}",
+                "rounds may pause as announced, after these steps of the file: {}",
                 script.paused.join(", ")
             ));
         }
@@ -116,35 +125,47 @@ impl State {
     }
 }
 
-/// Adds the publications that the planner takes as done, and that the copy has before it: those of other operators, and
-/// that of a statement without a server which is to retire.
-fn with_publications(
+/// Adds the steps that the planner takes as done, and that the copy has before it: publications, and the end of the servers
+/// that those drop.
+fn with_open_steps(
     topology: &Topology,
     before: &Description,
     after: &Description,
     steps: &[Step],
 ) -> Vec<Step> {
-    let is_due = |operator: &&Operator| {
-        let [old, new] = [before, after].map(|it| it.descriptor.operators.get(&operator.key));
-        old.zip(new).is_some_and(|(old, new)| old != new)
-            || operator.servers.iter().any(|server| steps.contains(&Step::Retire(*server)))
-    };
-    let due = topology.operators.iter().filter(is_due).map(|operator| Step::Publish(operator.key));
-    let missing = Vec::from_iter(due.filter(|step| !steps.contains(step)));
-    let (first, last) = steps.split_at(steps.iter().take_while(|it| !matches!(it, Step::Retire(_))).count());
-    [first, &missing, last].concat()
+    let (mut publications, mut last) = (Vec::new(), Vec::new());
+    for Operator { key, servers, .. } in
+        topology.operators.iter().filter(|it| after.planned.get(&it.key).is_some())
+    {
+        let [old, new] = [before, after].map(|it| it.descriptor.operators.get(key));
+        let dropped =
+            servers.iter().copied().filter(|it| !after.pins().contains(it) && !topology.is_extra(*it));
+        let ends = Vec::from_iter(
+            dropped.map(|it| if after.node(it).is_some() { Step::Remove(it) } else { Step::Retire(it) }),
+        );
+        if old.is_some_and(|old| Some(old) != new) || !ends.is_empty() {
+            publications.push(Step::Publish(*key));
+        }
+        last.extend(ends);
+    }
+    publications.retain(|step| !steps.contains(step));
+    last.retain(|step| !steps.contains(step));
+
+    let (early, late) = steps.split_at(steps.iter().take_while(|it| !matches!(it, Step::Retire(_))).count());
+    [early, &publications, late, &last].concat()
 }
 
 fn conditions(topology: &Topology, absent: usize) -> String {
-    let absent = match absent + topology.omitted_absent as usize {
+    let mut text = match absent + topology.omitted_absent as usize {
         0 => "no member can be absent".to_owned(),
         1 => "1 member is absent".to_owned(),
+        count if count > absent => format!("{count} members are absent ({absent} of the simulated ones)"),
         count => format!("{count} members are absent"),
     };
-    match topology.select(|node| node.is_late).as_slice() {
-        [] => absent,
-        late => format!("{absent}, and the operator of the simulated {} is late", named(late)),
+    if let Some(late) = topology.select(|node| node.is_late).first() {
+        text += &format!(", and the operator of {late} is late");
     }
+    text
 }
 
 fn introduction(description: &Description, notes: &[String]) -> String {
@@ -191,12 +212,9 @@ fn topology_table(topology: &Topology) -> String {
 
 /// The network, and the traffic and faults in the steps `during`.
 fn disturbances(pace: Pace, during: &[String], before: &Description) -> String {
-    if during.is_empty() {
-        return String::new();
-    }
     let during = list(during);
     // Messages expire before the last one is sent, so that none collides with it.
-    let [deadline, gap] = [3, 5].map(|rounds| span(pace.period * rounds));
+    let [deadline, gap] = [3, 2].map(|rounds| span(pace.period * rounds));
     let bytes = before.descriptor.params.payload_bytes().min(200);
     format!(
         r#"[network]

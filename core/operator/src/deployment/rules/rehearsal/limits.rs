@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use zipnet_facts::Variable;
-use zipnet_facts::variable::{Recommended, SEND_DELAY};
+use zipnet_facts::variable::{CADENCE, Recommended, SEND_DELAY};
 use zipnet_link::config::descriptor::ClientSettings;
 
 use super::State;
@@ -28,6 +28,12 @@ const ROUND_MAX: Duration = Duration::from_secs(600);
 /// Why a change cannot be rehearsed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Limit {
+    #[error(
+        "a rehearsal cannot move a node while the servers start a new log: make these changes one after the other"
+    )]
+    MoveWithNewLog,
+    #[error("the simulated copy cannot have this change, because it leaves out or scales down what differs")]
+    NoChange,
     #[error("a rehearsal needs at least one {} before and after the change", .0.name())]
     NoNode(Kind),
     #[error("fewer operators have a server than the descriptor requires")]
@@ -44,6 +50,11 @@ pub(crate) enum Limit {
 
 pub(super) fn check(topology: &Topology, before: &State, after: &State, pace: Pace) -> Result<(), Limit> {
     let (old, new) = (&before.description, &after.description);
+    if old.descriptor.params != new.descriptor.params
+        && new.nodes.iter().any(|it| new.move_since(old, it.peer).is_some())
+    {
+        return Err(Limit::MoveWithNewLog);
+    }
     let servers = topology.select(|node| node.kind == Kind::Server).len();
     let mut sizes =
         vec![("servers", servers, 1, SERVERS_MAX), ("simulated nodes", topology.nodes.len(), 1, NODES_MAX)];
@@ -97,20 +108,28 @@ pub(super) fn notes(topology: &Topology, before: &State, after: &State) -> Vec<S
         (old.descriptor.archives != new.descriptor.archives)
             .then(|| "which archives a reader knows".to_owned()),
     );
+    let cadences = [old, new].map(|it| it.descriptor.client_settings.get(CADENCE));
+    ignored.extend(cadences.iter().flatten().any(|it| *it != "1").then(|| "the cadence".to_owned()));
+    let order = |one: &Description, other: &Description| {
+        Vec::from_iter(one.of_kind(Kind::Aggregator).map(|it| it.peer).filter(|it| other.node(*it).is_some()))
+    };
+    ignored
+        .extend((order(old, new) != order(new, old)).then(|| "the new order of the aggregators".to_owned()));
     let ignored = String::from_iter(ignored.iter().map(|it| format!("; {it}")));
 
     let Topology { omitted, listed, .. } = topology;
-    let is_partial = new.nodes.iter().any(|node| !after.local.contains_key(&node.peer));
+    let is_partial =
+        new.nodes.iter().any(|node| node.kind != Kind::Reader && !after.local.contains_key(&node.peer));
     let notes = [
         (true, format!("not simulated: your network and machines{ignored}")),
         (
             *omitted > 0,
-            format!("{omitted} of the {listed} clients are left out, and the floors are lowered to match"),
+            format!("{omitted} of the {listed} clients are left out, and the floors are adjusted to match"),
         ),
         (has_long_delay, format!("the send delay is cut to {SEND_DELAY_MAX} rounds")),
         (
             is_partial,
-            "nodes without a folder here get the shared settings, and the timing of yours".to_owned(),
+            "nodes without a folder here get the shared settings, and your nodes' timeouts".to_owned(),
         ),
         (old.unpublished().next().is_some(), "the steps of earlier changes count as done".to_owned()),
     ];

@@ -174,11 +174,8 @@ impl<'a> Procedure<'a> {
         }
     }
 
-    /// Brings the absent members back, fails the leader and every aggregator, and then sends a message.
+    /// Fails the leader and every aggregator, and then sends a message.
     pub(super) fn end(&mut self, state: &State) {
-        self.end_absence(state);
-        self.check_folders(state);
-
         let outage = verb("wait", "for = \"5s\"");
         let actions = [on("crash", ["server:leader"]), outage.clone(), on("start", ["server:target"])];
         self.step("leader-failover", "The leader loses power, and comes back.", &actions, &[self.voters()]);
@@ -201,13 +198,16 @@ impl<'a> Procedure<'a> {
         self.script.extend(take(&mut self.tasks), &[]);
     }
 
-    fn check_folders(&mut self, state: &State) {
+    /// Brings the absent members back, and checks the folders.
+    pub(super) fn settle(&mut self, state: &State) {
+        self.end_absence(state);
         let mut nodes = self.serving(&[Kind::Server, Kind::Aggregator, Kind::Relay]);
         self.machines.apply(&nodes, "");
         // The command fails for an edit that contradicts the description, as it does in the real folder.
         nodes.retain(|node| Settings { topology: self.topology, state }.edits(node).is_empty());
         self.machines.run(&nodes, "zipnet deployment check $dir");
         self.step("check", "Every folder gets the last description, and agrees with its node.", &[], &[]);
+        self.script.extend(take(&mut self.tasks), &[]);
     }
 
     fn send_message(&mut self, state: &State) {
@@ -398,7 +398,16 @@ impl<'a> Procedure<'a> {
         let lines = self.machines.take_lines();
         if !(actions.is_empty() && lines.is_empty()) {
             let (id, say, actions, until) = (id.to_owned(), say.to_owned(), actions.to_vec(), until.to_vec());
-            self.tasks.push(Task { planned: self.planned, id, say, actions, lines, until });
+            let needs_all_servers = self.serving(&[Kind::Server]).len() < 3;
+            self.tasks.push(Task {
+                planned: self.planned,
+                needs_all_servers,
+                id,
+                say,
+                actions,
+                lines,
+                until,
+            });
         }
     }
 
@@ -416,6 +425,6 @@ impl<'a> Procedure<'a> {
     }
 }
 
-pub(super) fn named(nodes: &[&Simulated]) -> String {
+fn named(nodes: &[&Simulated]) -> String {
     names(&Vec::from_iter(nodes.iter().map(ToString::to_string)))
 }

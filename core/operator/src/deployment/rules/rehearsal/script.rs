@@ -25,6 +25,8 @@ pub(super) struct Pace {
 pub(super) struct Task {
     /// The index of the planner's step, if it is part of one.
     pub(super) planned: Option<usize>,
+    /// Whether the committee is too small to keep a majority while a server is down.
+    pub(super) needs_all_servers: bool,
     pub(super) id: String,
     pub(super) say: String,
     pub(super) actions: Vec<String>,
@@ -75,7 +77,11 @@ impl Script {
                     &format!("count = 3, within = {}", span(self.pace.patience())),
                 ));
             }
-            self.write(task, may_pause.then_some(longest_pause));
+            let is_interruption = |pause: &Pause| task.planned.is_some_and(|it| pause.steps.contains(&it));
+            let loses_majority = task.needs_all_servers && pauses.iter().any(is_interruption);
+            let max_pause =
+                if may_pause { Some(longest_pause) } else { loses_majority.then(|| self.pace.patience()) };
+            self.write(task, max_pause);
         }
     }
 

@@ -134,8 +134,13 @@ pub(super) fn flags(values: &Values) -> String {
     values.iter().map(|(name, value)| format!(" --{} {value}", flag(name))).collect()
 }
 
-/// A floor that needs some of the omitted members to return requires all simulated ones.
+/// A floor that needs some of the omitted members to return requires all simulated ones. Otherwise, a higher floor stays
+/// higher, so that its change is one.
 fn scaled_floor(topology: &Topology, floor: u32) -> u32 {
-    let rest = floor.saturating_sub(topology.omitted - topology.omitted_absent);
-    rest.min(floor.saturating_sub(topology.omitted).max(BYSTANDERS_MAX)).max(floor.min(2))
+    let scale = |floor: u32| {
+        let rest = floor.saturating_sub(topology.omitted - topology.omitted_absent);
+        rest.min(floor.saturating_sub(topology.omitted).max(BYSTANDERS_MAX)).max(floor.min(2))
+    };
+    let least = if floor > topology.lower_floor { scale(topology.lower_floor) + 1 } else { 0 };
+    scale(floor).max(least.min(BYSTANDERS_MAX))
 }

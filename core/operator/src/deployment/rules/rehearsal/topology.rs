@@ -34,6 +34,8 @@ pub(super) struct Topology {
     pub(super) omitted: u32,
     /// How many of those count as absent. The others count as present.
     pub(super) omitted_absent: u32,
+    /// The lower one of the fixed participant floors before and after the change.
+    pub(super) lower_floor: u32,
 }
 
 pub(super) struct Operator {
@@ -64,10 +66,15 @@ impl Topology {
         let (old, new) = (&before.description, &after.description);
         let mut this =
             Self { operators: operators(old, new, steps), listed: old.listed(), ..Self::default() };
+        this.lower_floor = old.descriptor.min_participants.min(new.descriptor.min_participants);
         this.add_extra_servers();
         for kind in [Kind::Server, Kind::Aggregator, Kind::Relay, Kind::Client] {
             let initial = match kind {
-                Kind::Server => this.founding_servers().into_iter().chain(old.pins()).collect(),
+                Kind::Server => {
+                    let mut servers = Vec::from_iter(this.founding_servers().into_iter().chain(old.pins()));
+                    servers.sort_by_key(|server| place(old, *server));
+                    servers
+                }
                 Kind::Client => [this.bystanders(before, new), old.beyond(new, kind)].concat(),
                 _ => old.of_kind(kind).map(|node| node.peer).collect(),
             };
@@ -182,8 +189,10 @@ fn operators(before: &Description, after: &Description, steps: &[Step]) -> Vec<O
         let is_cancelled = after.planned.servers_of(&key) == published;
         let is_open = steps.contains(&Step::Publish(key))
             || after.descriptor.operators.get(&key) != before.descriptor.operators.get(&key);
-        let is_listed = published.iter().all(|server| before.node(*server).is_some());
-        let keeps_published = !published.is_empty() && (is_cancelled || is_open && is_listed);
+        // A removed server lists no newcomer, so its removal must be over before a further statement.
+        let has_removal = published.iter().any(|server| before.node(*server).is_none());
+        let is_superseded = has_removal && after.planned.get(&key) != Some(statement);
+        let keeps_published = !published.is_empty() && (is_cancelled || is_open && !is_superseded);
         let mut servers = if keeps_published { published } else { statement.declares.servers.clone() };
 
         // A replaced server that this change removes still runs.
@@ -197,16 +206,18 @@ fn operators(before: &Description, after: &Description, steps: &[Step]) -> Vec<O
         after.planned.active().filter(|statement| before.planned.get(&statement.operator).is_none());
     all.extend(entering.map(|statement| (statement.operator, statement.declares.servers.clone(), false)));
 
-    // The simulated servers get the order of the description.
-    let place =
-        |server: &PeerId| before.nodes.iter().position(|node| node.peer == *server).unwrap_or(usize::MAX);
-    all.sort_by_key(|(_, servers, _)| servers.iter().map(place).min());
+    all.sort_by_key(|(_, servers, _)| servers.iter().map(|it| place(before, *it)).min());
     let operator = |((key, servers, is_founder), number): ((_, BTreeSet<_>, _), usize)| {
         let mut servers = Vec::from_iter(servers);
-        servers.sort_by_key(place);
+        servers.sort_by_key(|it| place(before, *it));
         Operator { key, name: format!("operator{number}"), servers, is_founder }
     };
     all.into_iter().zip(1..).map(operator).collect()
+}
+
+/// The simulated servers get the order of the description, and so mostly the same names.
+fn place(description: &Description, server: PeerId) -> usize {
+    description.nodes.iter().position(|node| node.peer == server).unwrap_or(usize::MAX)
 }
 
 impl Operator {
