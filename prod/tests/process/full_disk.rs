@@ -105,7 +105,7 @@ fn describe(instance: &Instance) -> String {
         &statement,
     ])
     .assert_code(0);
-    zipnet(&["descriptor", "create", &statement, "--round-period", "300ms", "--to", &descriptor])
+    zipnet(&["descriptor", "create", &statement, "--public", "--round-period", "300ms", "--to", &descriptor])
         .assert_code(0);
     descriptor
 }

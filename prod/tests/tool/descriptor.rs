@@ -65,7 +65,7 @@ fn statements_are_published_stored_before_use_and_never_undone() {
     let hint = instance.aggregator.peer.clone();
     operator.ok("keygen --to ./key");
     operator.ok(&format!("sign --key ./key --instance {NAME} --servers {servers} --hints {hint} --to ./1"));
-    operator.ok("create ./1 --round-period 300ms --to ./original");
+    operator.ok("create ./1 --public --round-period 300ms --to ./original");
     let original = operator.path("original");
     operator.ok("sign --key ./key --to ./2");
 
@@ -142,7 +142,7 @@ fn ending_a_log_needs_a_record_of_the_live_one() {
     let hint = instance.aggregator.peer.clone();
     operator.ok("keygen --to ./key");
     operator.ok(&format!("sign --key ./key --instance {NAME} --servers {servers} --hints {hint} --to ./1"));
-    operator.ok("create ./1 --to ./original");
+    operator.ok("create ./1 --public --to ./original");
     restart(&mut instance.aggregator, &operator.path("original"));
 
     let end = format!("{}:1:{}", "11".repeat(32), "00".repeat(32));

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use zipnet_core::layout::params::RoundParams;
 use zipnet_core::types::id::{PeerId, Role, UniqueId};
 use zipnet_facts::variable::{
-    ATTESTATION, COLLATERAL, DESCRIPTOR, INSTANCE, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS, RELEASE_KEY,
-    REQUIRE_COUNTERSIGNATURES, ROUND_PERIOD, UNIVERSE,
+    ATTESTATION, COLLATERAL, DESCRIPTOR, INSTANCE, KEY_LIFETIME, MANIFEST, MIN_PARTICIPANTS, MIN_SERVERS,
+    RELEASE_KEY, REQUIRE_COUNTERSIGNATURES, ROUND_PERIOD, UNIVERSE,
 };
 
 use super::files::content;
@@ -41,13 +41,17 @@ pub(super) fn apply(
     if role == Role::Server {
         warnings.extend(variables.follow_as_server(&descriptor, floor));
         variables.share(ROUND_PERIOD, &descriptor.client_settings);
+        variables.default_to(KEY_LIFETIME, &descriptor.client_settings);
+        if !is_test {
+            variables.default_to(KEY_LIFETIME, &ClientSettings::recommended());
+        }
     }
     if role == Role::Client {
         for variable in ClientSettings::variables() {
             variables.share(variable.name, &descriptor.client_settings);
-        }
-        if !is_test {
-            variables.default_to(&ClientSettings::recommended());
+            if !is_test {
+                variables.default_to(variable.name, &ClientSettings::recommended());
+            }
         }
         variables.raise(MIN_PARTICIPANTS, floor);
         if let Some(floor) = descriptor.min_servers {
@@ -100,12 +104,10 @@ impl Variables<'_> {
         }
     }
 
-    /// Sets those of these variables that are unset.
-    fn default_to(&mut self, settings: &ClientSettings) {
-        for (variable, value) in settings.iter() {
-            if self.get(variable).is_none() {
-                self.env.insert(variable.to_owned(), value.to_owned());
-            }
+    /// Takes this value for a variable that is unset.
+    fn default_to(&mut self, variable: &str, settings: &ClientSettings) {
+        if self.get(variable).is_none() {
+            self.env.extend(settings.get(variable).map(|value| (variable.to_owned(), value.to_owned())));
         }
     }
 

@@ -11,7 +11,7 @@ use crate::error::CliError;
 /// The flag for a descriptor that was made without client settings.
 #[derive(Debug, clap::Args)]
 pub struct Switch {
-    /// Add the settings that clients share to a descriptor from before 0.1.3, which lacks them.
+    /// Add the settings that clients share to an old descriptor that lacks them.
     #[arg(long, value_name = "true", value_parser = ["true"], hide_possible_values = true)]
     client_settings: Option<String>,
 }

@@ -29,7 +29,7 @@ pub struct Floors {
 /// The flags that [`set_audience`] reads.
 #[derive(Debug, clap::Args)]
 pub struct Audience {
-    /// Serve rounds and history only to the members and readers on the nodes' lists.
+    /// Serve rounds and history only to the members and readers on the nodes' lists [at first: this]
     #[arg(long)]
     private: bool,
     /// Let anybody read, and allow archives on web servers.

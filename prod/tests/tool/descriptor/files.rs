@@ -58,7 +58,9 @@ fn a_statement_follows_from_the_previous_one() {
         |file: &str| operator.ok(&format!("show {file} --format json")).json()["fingerprint"].clone();
     operator.ok("create ./2 --refresh ./descriptor --to ./refreshed");
     assert_eq!(fingerprint("./refreshed"), fingerprint("./descriptor"));
-    operator.ok("create --refresh ./refreshed --archive http://127.0.0.1:1/other --to ./archived");
+    let archiving = "create --refresh ./refreshed --archive http://127.0.0.1:1/other --to ./archived";
+    operator.fails(archiving, "a private instance cannot name an archive");
+    operator.ok(&format!("{archiving} --public --force"));
     operator.ok("show ./archived").assert_stdout("http://127.0.0.1:1/other");
     assert_ne!(fingerprint("./archived"), fingerprint("./descriptor"));
     let upper = fingerprint("./descriptor").as_str().unwrap().to_uppercase();
@@ -101,7 +103,7 @@ fn an_error_names_its_cause_and_destroys_nothing() {
         ),
         ("create ./1 ./1", "more than one statement"),
         ("create ./1 --min-operators 2", "min_operators must be between 1"),
-        ("create ./1 --archive example", "http:// or https:// URL"),
+        ("create ./1 --public --archive example", "http:// or https:// URL"),
         ("show ./missing", "No such file"),
         ("show ./key", "not a zipnet descriptor or statement"),
         ("show ./cut", "damaged or incomplete"),
@@ -129,7 +131,7 @@ fn an_edit_keeps_what_it_does_not_name_and_weakens_nothing_unless_it_is_forced()
     let (_scratch, operator) = operator();
     let (key, archive) = ("77".repeat(32), "--archive http://127.0.0.1:1/a");
     operator.ok(&format!(
-        "create ./1 --min-participants 10 --min-servers 1 {archive} --release-key {key} --require-countersignatures --to ./d"
+        "create ./1 --public --min-participants 10 --min-servers 1 {archive} --release-key {key} --require-countersignatures --to ./d"
     ));
     let shown = || operator.ok("create --refresh ./d").json();
     let mut expected = shown();

@@ -76,7 +76,7 @@ pub(super) fn run(host: &Host, arguments: &Arguments, environment: &BTreeMap<Str
     }?;
     let mut descriptor = match &old {
         Some(old) => refresh(host, Descriptor { params, ..old.clone() }, &statements)?,
-        None => with_defaults(statements, params, None, FLOOR)?,
+        None => Descriptor { is_private: true, ..with_defaults(statements, params, None, FLOOR)? },
     };
     set_floors(&mut descriptor, &arguments.floors)?;
     set_audience(&mut descriptor, &arguments.audience);
