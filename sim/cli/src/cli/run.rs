@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use zipnet_reports_format::Exit;
+use zipnet_sim_node::defect::Defect;
 
 use super::select::{SelectFlags, select};
 use crate::live::{self, Binaries, Folders};
@@ -108,7 +109,7 @@ pub(super) struct RunFlags {
     /// Write a report as one self-contained HTML file.
     #[arg(long, value_name = "FILE", help_heading = "Output")]
     report: Option<PathBuf>,
-    /// Write the verdict as an in-toto statement with the predicate test-result.
+    /// Write the verdict as an in-toto result, with the predicate test-result.
     #[arg(long, value_name = "FILE", conflicts_with = "live", help_heading = "Output")]
     statement: Option<PathBuf>,
     /// Write the resolved scenario, the result and the event log (with --live: the logs of all nodes) of each run into a
@@ -128,6 +129,15 @@ pub(super) struct RunFlags {
 pub(super) fn run(flags: RunFlags) -> Result<Exit, Exit> {
     let scenarios = select(&flags.select)?;
     let misconfigured = |reason| fail(Exit::Configuration, reason);
+    for scenario in &scenarios {
+        let planted = scenario.canary.iter().chain(scenario.control.iter().filter(|_| flags.control));
+        if let Some(gone) = planted.map(|it| &it.defect).find(|name| Defect::named(name).is_none()) {
+            return Err(misconfigured(format!(
+                "{}: no node has the rule {gone} any more, so delete this scenario",
+                scenario.path
+            )));
+        }
+    }
     // clap waives `requires` if another flag conflicts with the required one.
     if !flags.live && (flags.bin_dir.is_some() || flags.upgrade_from.is_some()) {
         return Err(fail(
