@@ -26,7 +26,7 @@ use crate::support::{
     secret_of, send_signal, server_variables, time_without_stalls, until, variables,
 };
 
-/// The command as the operators' guide gives it.
+/// The command with its settings in variables.
 const ONE_SHOT: &str = r#"ZIPNET_INSTANCE="acme.mainnet" \
 ZIPNET_COMMITTEE_SECRET="your-committee-secret" \
 ZIPNET_SECRET="stable-node-seed" \

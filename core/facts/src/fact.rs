@@ -630,7 +630,7 @@ facts! {
         client: PeerId,
         round: Round,
     },
-    /// Only in logs of 0.1.4 and earlier: the aggregator left out clients that had missed a recent repeat.
+    /// Only in old logs: the aggregator left out clients that had missed a recent repeat.
     ClientsLeftOut = "clients-left-out" {
         round: Round,
         /// How many clients it leaves out.

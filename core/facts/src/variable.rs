@@ -344,7 +344,7 @@ variables! {
         "How long the aggregator collects envelopes in each round",
         [Default, Shared, Never, Restart, Node];
     HISTORY_DAYS = "ZIPNET_HISTORY_DAYS", AGGREGATOR_ONLY, Holds::Count { most: 3_650 }, Unset::Nothing,
-        "For how many days the aggregator keeps records and serves them to anybody; if unset, it keeps no history",
+        "For how many days the aggregator keeps records and serves them to readers; if unset, it keeps no history",
         [Fixed("7"), Local, Never, Restart, Node];
     ANNOUNCE_INTERVAL = "ZIPNET_ANNOUNCE_INTERVAL", ALL, Holds::Time, Unset::Value("15s"),
         "Interval at which the node announces itself (the gossip cycle)",

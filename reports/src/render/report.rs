@@ -43,13 +43,13 @@ const DIAGRAMS_LEN_MAX: usize = 1_000_000;
 const NOT_MODELED: [(&str, &str); 6] = [
     (
         "Features that no simulation runs",
-        "HTTP, audit logs, the databases of state format 1, and the command-line tools.",
+        "HTTP, audit logs, the databases of state format 1, and the commands that read or publish messages.",
     ),
     ("Network", "single packets, congestion, corruption in transit, the handshake, NAT and DNS."),
     (
         "Time and load",
         "the real cost of computation, races within a millisecond, memory limits, more than 1,000 \
-         clients, and faults among more than 200. Tasks are scheduled in random order, so each seed is one sample.",
+         clients, and random faults among more than about 30 nodes. Tasks are scheduled in random order, so each seed is one sample.",
     ),
     ("Disk", "damage to small files, torn sectors, and file systems that lose a rename."),
     (

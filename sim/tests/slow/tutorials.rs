@@ -125,6 +125,9 @@ fn shell(folder: &Folder, command: &str) -> Command {
     let command = command.replace("zipnet-sim explain ", "zipnet-sim explain --wall-budget 1h ");
     let mut shell = Command::new("sh");
     shell.current_dir(&folder.0).env_remove("GITHUB_ACTIONS").env_remove("GITHUB_STEP_SUMMARY");
+    for variable in ["XDG_STATE_HOME", "ZIPNET_PROXY", "all_proxy", "ALL_PROXY"] {
+        shell.env_remove(variable);
+    }
     shell.arg("-c").arg(format!("PATH=\"$0:$PATH\"; {command}")).arg(Path::new(SIM).parent().unwrap());
     shell
 }

@@ -100,7 +100,7 @@ pub(super) fn write(folder: &Path, pair: &Contradiction) -> Result<PathBuf, CliE
     Ok(path)
 }
 
-/// Check evidence that a server signed conflicting records.
+/// Check a proof that a server signed conflicting records.
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
     Verify(Arguments),

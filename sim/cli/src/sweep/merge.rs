@@ -41,7 +41,7 @@ pub(crate) struct Flags {
     /// Write a report as one self-contained HTML file.
     #[arg(long, value_name = "FILE")]
     report: Option<PathBuf>,
-    /// Write the verdict as an in-toto statement with the predicate test-result.
+    /// Write the verdict as an in-toto result, with the predicate test-result.
     #[arg(long, value_name = "FILE")]
     statement: Option<PathBuf>,
     /// The folder with the traces of the shards, so that the results can refer to them.
