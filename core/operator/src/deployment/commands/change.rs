@@ -169,15 +169,12 @@ impl Pass<'_> {
         if self.has_left_offers {
             deployment.report.note(file::NAME, "lacks a change that another server offers");
         }
-        // A dry run has published nothing, so the plan lacks that step.
-        let is_publication = self.is_dry && matches!(self.command, Change::Publish(_));
-        let awaited = if is_publication { publish::unpublished(&deployment) } else { Vec::new() };
-        let rehearsed = Vec::from_iter(
-            steps
-                .iter()
-                .cloned()
-                .chain(awaited.into_iter().map(Step::Publish).filter(|it| !steps.contains(it))),
-        );
+        let mut rehearsed = steps.clone();
+        if matches!(self.command, Change::Publish(_)) {
+            // A dry run has published nothing, so the plan lacks that step.
+            let awaited = publish::unpublished(&deployment).into_iter().map(Step::Publish);
+            rehearsed.extend(awaited.filter(|step| !steps.contains(step)));
+        }
         let rehearsal = rehearse::write(&deployment, &rehearsed, flags.scenario.as_deref())?;
 
         // The author of a change has announced the interruptions that this folder has no part in.

@@ -3,13 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use std::rc::Rc;
-
 use serde::{Deserialize, Serialize};
 use zipnet_core::types::id::PeerId;
-use zipnet_facts::variable::ROUND_PERIOD;
-use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, Policy, Reload, Scope, Weakens};
-use zipnet_link::config::descriptor::{ClientSettings, Descriptor};
+use zipnet_facts::variable::{BOOTSTRAP, DESCRIPTOR, Policy, ROUND_PERIOD, Reload, Scope, Weakens};
+use zipnet_link::config::descriptor::ClientSettings;
 
 use super::protections::Changed;
 use super::risk::Risk;
@@ -97,11 +94,10 @@ fn carried(kind: Kind, node: &Configuration) -> Vec<&'static str> {
 /// files old and the other new, and the node must then start.
 pub(crate) fn without_carried(kind: Kind, node: &Configuration) -> EnvFile {
     let mut settings = node.settings.clone();
+    let Some(descriptor) = &node.descriptor else { return settings };
     for name in carried(kind, node) {
-        let agrees = |(value, descriptor): (&str, &Rc<Descriptor>)| {
-            descriptor.client_settings.contradiction(name, value).is_none()
-        };
-        if node.settings.get(name).zip(node.descriptor.as_ref()).is_some_and(agrees) {
+        let agrees = |value| descriptor.client_settings.contradiction(name, value).is_none();
+        if node.settings.get(name).is_some_and(agrees) {
             settings.set(name, "");
         }
     }

@@ -112,7 +112,9 @@ impl<'a> Procedure<'a> {
         self.step("baseline", "The other folders get the earlier changes.", &[], &[]);
     }
 
-    /// Makes a change, and carries out its steps. The others update their nodes without waiting for the late operator,
+    /// Makes a change unless the description `is_edited` already, and carries out its steps.
+    ///
+    /// The others update their nodes without waiting for the late operator,
     /// and members come and go. Every other step waits.
     pub(super) fn change(&mut self, change: Change<'_>, is_edited: bool) {
         let Change { before, after, steps } = change;
