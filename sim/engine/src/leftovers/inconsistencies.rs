@@ -216,6 +216,9 @@ fn objection_to(variable: &Variable, value: &str) -> Option<String> {
         return Some(format!("but a deployment allows at most {} s", ROUND_PERIOD_MAX.as_secs()));
     }
 
+    if variable.policy().recommended.fixed().and_then(|value| duration::parse(value).ok()) == Some(time) {
+        return None;
+    }
     let default = if variable.name == variable::FOLD_DEADLINE { "2s" } else { variable.default()? };
     let usual = duration::parse(default).ok()?;
     let is_far = time.min(usual).saturating_mul(FAR_FROM_DEFAULT) <= time.max(usual);
