@@ -38,7 +38,8 @@ pub(super) struct Dialing {
     dialers: LiteMap<usize, Dialer>,
     /// When each pair last lost or refused a link.
     parted: BTreeMap<[PeerId; 2], Time>,
-    /// The pairs that have not linked since a refusal, after which a node waits longer.
+    /// Each node with the peer of a refusal that it has reported, until it reports their link. The dialer then waits
+    /// longer, even if it has taken the refused connection for a link.
     refused: BTreeSet<[PeerId; 2]>,
     /// The aggregator of the newest round. Servers pass on its address.
     aggregator: Option<PeerId>,
@@ -86,7 +87,7 @@ impl Dialing {
         let dialer = self.dialers.entry(subject.node).or_default();
         let mut refuses = |peer: &PeerId| {
             self.parted.insert(pair(subject.peer, *peer), now);
-            self.refused.insert(pair(subject.peer, *peer));
+            self.refused.insert([subject.peer, *peer]);
         };
         match fact {
             Fact::Up { peer, address: Some(address), .. }
@@ -113,7 +114,7 @@ impl Dialing {
                 dialer.uses_relays |= subject.role == Role::Client && nodes.tracked.relays.contains(peer);
                 let is_enough = (subject.role, *role) == (Role::Client, Role::Aggregator);
                 dialer.lacking.retain(|other, _| other != peer && !is_enough);
-                self.refused.remove(&pair(subject.peer, *peer));
+                self.refused.remove(&[subject.peer, *peer]);
             }
             Fact::Unlinked { peer, role, reason } => {
                 let linked_at = dialer.linked.remove(peer).map_or(now, |(_, since)| since);
@@ -186,7 +187,8 @@ impl Dialing {
         let [own, other] = ends;
         let linked_at =
             |one: &Process, with: &Process| Some(self.dialers.get(&one.node)?.linked.get(&with.peer)?.1);
-        if self.refused.contains(&pair(own.peer, other.peer))
+        if self.refused.contains(&[own.peer, other.peer])
+            || self.refused.contains(&[other.peer, own.peer])
             || linked_at(other, own).is_some()
             || nodes.of(&own.peer).is_none()
         {
