@@ -88,6 +88,7 @@ impl<'a> Edits<'a, '_> {
                 self.remove_replaced_servers(operator);
             }
         }
+        self.count_members();
         self.change_members();
         for kind in [Kind::Aggregator, Kind::Relay] {
             self.change_nodes(kind);
@@ -126,6 +127,17 @@ impl<'a> Edits<'a, '_> {
         }
     }
 
+    /// No description passes this on, so each operator does it for its own server.
+    fn count_members(&mut self) {
+        let (old, new) = (&self.before.description, &self.after.description);
+        let members = self.topology.find(&new.counted() & &old.pending);
+        if !members.is_empty() {
+            let servers =
+                self.topology.select(|it| it.kind == Kind::Server && it.is_in(old) && it.is_in(new));
+            self.machines.run(&servers, &format!("zipnet deployment count $dir {} --force", ids(&members)));
+        }
+    }
+
     fn change_members(&mut self) {
         let (old, new, author) = (&self.before.description, &self.after.description, self.author());
         let [added, removed] =
@@ -137,12 +149,10 @@ impl<'a> Edits<'a, '_> {
         self.machines.request(&added, "");
         let is_bot = |node: &&Simulated| node.peer.is_some_and(|peer| self.after.bots.contains(&peer));
         let (bots, people): (Vec<_>, Vec<_>) = added.into_iter().partition(is_bot);
-        let ids = |nodes: &[&Simulated]| Vec::from_iter(nodes.iter().map(|node| node.id())).join(" ");
         for (start, names) in [
             ("add $dir client --request", requests(&people)),
             ("add $dir client --bot --request", requests(&bots)),
             ("remove $dir", ids(&removed)),
-            ("count $dir", ids(&self.topology.find(&new.counted() - &old.counted()))),
         ] {
             if !names.is_empty() {
                 self.machines.edit(author, &format!("{start} {names}"));
@@ -263,6 +273,10 @@ fn replaced_by(description: &Description, node: &Simulated) -> Option<PeerId> {
 
 fn has_hint(description: &Description, operator: &Operator, peer: PeerId) -> bool {
     description.planned.get(&operator.key).is_some_and(|it| it.declares.addresses.contains_key(&peer))
+}
+
+fn ids(nodes: &[&Simulated]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| node.id())).join(" ")
 }
 
 fn requests(nodes: &[&Simulated]) -> String {
