@@ -65,8 +65,8 @@ pub(crate) struct Blame {
     opened: (Time, Vec<PeerId>),
     /// Each server's round period.
     periods: LiteMap<PeerId, Duration>,
-    /// When a server last started with a longer period than it had.
-    period_raised_at: Option<Time>,
+    /// By server: the period that it had before its last longer one, and until when.
+    former_periods: LiteMap<PeerId, (Duration, Time)>,
     divergence: Divergence,
     freezes: Freezes,
     replays: Replays,
@@ -114,8 +114,11 @@ impl Blame {
 
     /// Whether a server has a longer period than another one has, or had lately. It signs at its own pace.
     fn signs_slowly(&self, now: Time, server: &PeerId) -> bool {
-        let has_faster = self.periods.values().any(|other| Some(other) < self.periods.get(server));
-        has_faster || self.period_raised_at.is_some_and(|at| now.since(at) < grace::BLAME)
+        let Some(own) = self.periods.get(server) else { return false };
+        let had_faster = |(other, (period, until)): (&PeerId, &(Duration, Time))| {
+            other != server && period < own && now.since(*until) < grace::BLAME
+        };
+        self.periods.values().any(|period| period < own) || self.former_periods.iter().any(had_faster)
     }
 
     /// Whether a fault has left a server behind the others, so that it describes a round that is over.
@@ -186,8 +189,9 @@ impl Property for Blame {
             }
             Seen::Step(Step::Pending(_)) => _ = self.pending_until.insert(subject.peer, Time::NEVER),
             Seen::Setting(Setting::RoundTiming { period, .. }) => {
-                if self.periods.insert(subject.peer, period).is_some_and(|old| old < period) {
-                    self.period_raised_at = Some(now);
+                let former = self.periods.insert(subject.peer, period);
+                if let Some(former) = former.filter(|former| *former < period) {
+                    self.former_periods.insert(subject.peer, (former, now));
                 }
             }
             Seen::Setting(Setting::Pins { pins }) => _ = self.clients.insert(subject.peer, pins.clone()),
@@ -296,6 +300,16 @@ mod tests {
                 "{seconds}"
             );
         }
+    }
+
+    #[test]
+    fn a_longer_period_on_one_server_excuses_no_other() {
+        let mut judge = judge(grace::BLAME);
+        for (server, seconds) in [("server-1", 8), ("server-2", 8), ("server-1", 30)] {
+            let period = Duration::from_secs(seconds);
+            judge.see(server, Seen::Setting(Setting::RoundTiming { period, deadline: period })).unwrap();
+        }
+        judge.fact("server-1", stalled("unsigned", "server-2")).expect_err("it has the shorter period");
     }
 
     #[test]
