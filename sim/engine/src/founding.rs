@@ -16,6 +16,7 @@ use crate::site::cast::{Cast, NodeId, peer_of};
 use crate::site::{DESCRIBED, round_params};
 use std::collections::BTreeMap;
 use zipnet_facts::variable::MIN_PARTICIPANTS;
+use zipnet_link::config::descriptor::ClientSettings;
 use zipnet_link::config::parameter_settings;
 use zipnet_scenarios_format::Scenario;
 use zipnet_scenarios_format::command::Script;
@@ -119,7 +120,7 @@ fn creation_flags(scenario: &Scenario) -> String {
     }
     values.extend(scenario.floors.participants.map(|floor| (MIN_PARTICIPANTS, floor.get().to_string())));
     values.extend(scenario.floors.operators.map(|floor| ("min-operators", floor.get().to_string())));
-    let flag = |name: &str| name.trim_start_matches("ZIPNET_").to_lowercase().replace('_', "-");
+    let flag = |name: &str| ClientSettings::key(name).replace('_', "-");
     values.iter().map(|(name, value)| format!(" --{} '{value}'", flag(name))).collect()
 }
 

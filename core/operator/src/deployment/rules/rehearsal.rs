@@ -133,7 +133,8 @@ fn with_open_steps(
     after: &Description,
     steps: &[Step],
 ) -> Vec<Step> {
-    let (mut publications, mut last) = (Vec::new(), Vec::new());
+    let mut publications = Vec::new();
+    let mut last = Vec::new();
     for Operator { key, servers, .. } in
         topology.operators.iter().filter(|it| after.planned.get(&it.key).is_some())
     {

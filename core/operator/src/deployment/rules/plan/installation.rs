@@ -107,7 +107,9 @@ pub(crate) fn without_carried(kind: Kind, node: &Configuration) -> EnvFile {
 /// Reverses [`without_carried`], with the values that the node was `given`.
 pub(crate) fn restore_carried(kind: Kind, node: &mut Configuration, given: &EnvFile) {
     for name in carried(kind, node) {
-        if let (None, Some(value)) = (node.settings.get(name), given.get(name)) {
+        if node.settings.get(name).is_none()
+            && let Some(value) = given.get(name)
+        {
             node.settings.set(name, value);
         }
     }

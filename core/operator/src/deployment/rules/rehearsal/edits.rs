@@ -7,7 +7,7 @@ use zipnet_core::types::id::PeerId;
 use super::State;
 use super::machines::Machines;
 use super::settings::{MIN_OPERATORS, Settings, flags};
-use super::topology::{Operator, Simulated, Topology};
+use super::topology::{Operator, Simulated, Topology, entries};
 use crate::deployment::rules::description::Description;
 use crate::deployment::rules::node::Kind;
 use crate::deployment::rules::plan::operators::turnover;
@@ -53,7 +53,6 @@ fn sign_first_statement(
     description: &Description,
     operator: &Operator,
 ) {
-    let entries = |nodes: &[&Simulated]| Vec::from_iter(nodes.iter().map(|node| node.entry())).join(",");
     let servers = topology.find(operator.servers.iter().copied());
     let aggregators = description.of_kind(Kind::Aggregator).map(|node| node.peer);
     let hinted = topology.find(aggregators.filter(|peer| has_hint(description, operator, *peer)));
@@ -81,7 +80,8 @@ pub(super) struct Edits<'a, 'b> {
 impl<'a> Edits<'a, '_> {
     /// Makes all of it, except for what happens on the machine of a new archive or of a node that moves.
     pub(super) fn make(&mut self) {
-        let (old, new) = (&self.before.description, &self.after.description);
+        let old = &self.before.description;
+        let new = &self.after.description;
         for operator in &self.topology.operators {
             if old.planned.get(&operator.key).is_some() && new.planned.get(&operator.key).is_some() {
                 self.change_servers(operator, &old.planned.servers_of(&operator.key));
@@ -102,7 +102,8 @@ impl<'a> Edits<'a, '_> {
     pub(super) fn change_servers(&mut self, operator: &Operator, from: &BTreeSet<PeerId>) {
         let description = &self.after.description;
         let to = description.planned.servers_of(&operator.key);
-        let (author, key) = (self.topology.machine_of(operator, description), operator.key_flag());
+        let author = self.topology.machine_of(operator, description);
+        let key = operator.key_flag();
         if *from != to && to == BTreeSet::from_iter(operator.servers.iter().copied()) {
             return self.machines.edit(author, &format!("cancel $dir{key}"));
         }
@@ -118,7 +119,8 @@ impl<'a> Edits<'a, '_> {
     }
 
     fn remove_replaced_servers(&mut self, operator: &Operator) {
-        let (old, new) = (&self.before.description, &self.after.description);
+        let old = &self.before.description;
+        let new = &self.after.description;
         let replaced = operator.servers.iter().copied().filter(|server| !old.pins().contains(server));
         let removed = replaced.filter(|server| old.node(*server).is_some() && new.node(*server).is_none());
         for server in self.topology.find(removed) {
@@ -129,7 +131,8 @@ impl<'a> Edits<'a, '_> {
 
     /// No description passes this on, so each operator does it for its own server.
     fn count_members(&mut self) {
-        let (old, new) = (&self.before.description, &self.after.description);
+        let old = &self.before.description;
+        let new = &self.after.description;
         let members = self.topology.find(&new.counted() & &old.pending);
         if !members.is_empty() {
             let servers =
@@ -139,11 +142,14 @@ impl<'a> Edits<'a, '_> {
     }
 
     fn change_members(&mut self) {
-        let (old, new, author) = (&self.before.description, &self.after.description, self.author());
-        let [added, removed] =
-            [new.beyond(old, Kind::Client), old.beyond(new, Kind::Client)].map(|it| self.topology.find(it));
-        if let ([successor], [member]) = (&added[..], &removed[..]) {
-            return self.add(author, successor, member.peer, "");
+        let old = &self.before.description;
+        let new = &self.after.description;
+        let author = self.author();
+        let added = self.topology.find(new.beyond(old, Kind::Client));
+        let removed = self.topology.find(old.beyond(new, Kind::Client));
+        let is_rotation = added.len() == 1 && removed.len() == 1;
+        if is_rotation {
+            return self.add(author, added[0], removed[0].peer, "");
         }
 
         self.machines.request(&added, "");
@@ -161,7 +167,8 @@ impl<'a> Edits<'a, '_> {
     }
 
     fn change_nodes(&mut self, kind: Kind) {
-        let (old, new) = (&self.before.description, &self.after.description);
+        let old = &self.before.description;
+        let new = &self.after.description;
         for node in self.topology.find(new.beyond(old, kind)) {
             let (author, key) = self.signer(new, node);
             self.add(author, node, replaced_by(new, node), &key);
@@ -173,7 +180,9 @@ impl<'a> Edits<'a, '_> {
     }
 
     fn change_readers(&mut self) {
-        let (old, new, author) = (&self.before.description, &self.after.description, self.author());
+        let old = &self.before.description;
+        let new = &self.after.description;
+        let author = self.author();
         for number in 1..=old.beyond(new, Kind::Reader).len() {
             self.machines.edit(author, &format!("remove $dir reader-{number}"));
         }
@@ -189,7 +198,8 @@ impl<'a> Edits<'a, '_> {
     fn change_settings(&mut self) {
         let [old, new] = [self.before, self.after].map(|state| Settings { topology: self.topology, state });
         let [former, present] = [self.before, self.after].map(|state| &state.description.descriptor);
-        let (mut changed, unchanged) = (new.shared(), old.shared());
+        let unchanged = old.shared();
+        let mut changed = new.shared();
         changed.retain(|name, value| unchanged.get(name) != Some(value));
         // This floor follows the operators.
         if turnover(former, present).is_some() {
@@ -211,7 +221,9 @@ impl<'a> Edits<'a, '_> {
     }
 
     fn change_operators(&mut self) {
-        let (topology, new, author) = (self.topology, &self.after.description, self.author());
+        let topology = self.topology;
+        let new = &self.after.description;
+        let author = self.author();
         let first_server = |operator: &Operator| topology.find(operator.servers.iter().copied())[0];
         let mut leaving = topology.operators.iter().filter(|it| new.planned.get(&it.key).is_none());
 
@@ -246,7 +258,8 @@ impl<'a> Edits<'a, '_> {
 
     /// The machine and the flag of the operator who signs a statement because this node's address comes or goes.
     fn signer(&self, description: &Description, node: &Simulated) -> (&'a Simulated, String) {
-        let (old, new) = (&self.before.description, &self.after.description);
+        let old = &self.before.description;
+        let new = &self.after.description;
         let signs = |operator: &&Operator| {
             old.planned.get(&operator.key) != new.planned.get(&operator.key)
                 && node.peer.is_some_and(|peer| has_hint(description, operator, peer))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::mem::take;
 
 use super::settings::Settings;
-use super::topology::Simulated;
+use super::topology::{Simulated, entries};
 use crate::deployment::rules::node::Kind;
 
 /// The operator has already agreed to the change's risks, and those of a smaller copy can differ.
@@ -97,7 +97,7 @@ impl<'a> Machines<'a> {
     /// Starts the program of these members with the newest descriptor, and the relays of the description.
     pub(super) fn join(&mut self, Settings { topology, state }: Settings<'_>, members: &[&Simulated]) {
         let relays = topology.select(|node| node.kind == Kind::Relay && node.is_in(&state.description));
-        let relays = Vec::from_iter(relays.into_iter().map(Simulated::entry)).join(",");
+        let relays = entries(&relays);
         let flag = if relays.is_empty() { "" } else { " --relays " };
         self.run(
             members,

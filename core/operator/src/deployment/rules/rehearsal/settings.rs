@@ -130,7 +130,7 @@ pub(super) fn editable(kind: Kind) -> impl Iterator<Item = &'static Variable> {
 
 /// These values as flags, each after a space.
 pub(super) fn flags(values: &Values) -> String {
-    let flag = |name: &str| name.trim_start_matches("ZIPNET_").to_lowercase().replace('_', "-");
+    let flag = |name: &str| ClientSettings::key(name).replace('_', "-");
     values.iter().map(|(name, value)| format!(" --{} {value}", flag(name))).collect()
 }
 

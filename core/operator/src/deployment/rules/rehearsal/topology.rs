@@ -245,11 +245,6 @@ impl Simulated {
         format!("${}{}", self.kind.role(), self.number)
     }
 
-    /// Its id and its address, as in a list of peers.
-    pub(super) fn entry(&self) -> String {
-        format!("{}@{self}.example:443", self.id())
-    }
-
     /// An archive's simulated URL.
     pub(super) fn url(&self) -> String {
         format!("https://{self}.example/")
@@ -270,6 +265,11 @@ impl Simulated {
             None => description.descriptor.archives.contains(&self.label),
         }
     }
+}
+
+/// These nodes as a list of peers, with their addresses.
+pub(super) fn entries(nodes: &[&Simulated]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| format!("{}@{node}.example:443", node.id()))).join(",")
 }
 
 /// Its name in the scenario.
